@@ -102,6 +102,8 @@ export class Session implements Listener {
   addr = '';
   laddr = '';
   isUnixSocket = false;
+  /** The worker to whose own port the client has connected (cluster-ports), and at which it stays. -1: another port. */
+  nodePort = -1;
   createdMs = 0;
   /** Unix ms when the batch began. */
   nowMs = 0;
