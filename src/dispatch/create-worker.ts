@@ -178,7 +178,7 @@ export function createWorker(parts: WorkerParts): Worker {
   const facts = { ...parts.facts, overMemory: () => executor.memory.isRefusing() };
   const dispatcher = new Dispatcher({
     ...{ server, watches, blocked, executor, timing, readyKeys, rings, facts, evictor, reply: parts.reply },
-    ...{ latchPriority: access.latchPriority, counters: parts.counters, workers: parts.shared.workers },
+    ...{ latchPriority: access.latchPriority, counters: parts.counters, ownerOf: access.owners.ofShard },
   });
   return {
     ctx,

@@ -72,7 +72,8 @@ export interface DispatcherParts {
   counters: Float64Array;
   timing: CommandTiming;
   readyKeys: ReadyKeys;
-  workers: number;
+  /** By shard: the worker that owns it. It changes at run time. */
+  ownerOf: Int32Array;
 }
 
 export class Dispatcher {
@@ -121,7 +122,7 @@ export class Dispatcher {
     this.untimedCalls = timing.countdown;
     this.blocked = parts.blocked;
     this.readyKeys = parts.readyKeys;
-    this.ownerOf = Int32Array.from({ length: server.shards }, (_, shard) => shard % parts.workers);
+    this.ownerOf = parts.ownerOf;
     const transactions = (this.transactions = new Transactions(parts));
     const { atomicBatch } = transactions;
     const scripts = (this.scripts = new Scripts({ ...parts, atomicBatch, runtime: server.scripting }));

@@ -19,7 +19,7 @@ export function workerLoader(worker: WorkerThread, engineParts: Omit<EngineParts
     fail: (error) => control.die(error),
     makeExecutor: () => replayExecutor(worker),
     makeScripts: (executor) => new RecordedScripts({ server, executor, engineParts, timing, nowMs }),
-    owns: (shard) => shard % start.shared.workers === start.worker,
+    owns: (shard) => access.owners.ofShard[shard] === start.worker,
     library: (code) => scripting.storeLibrary(Buffer.from(code, 'latin1')),
     delayMicros: () => settings.number('key-load-delay'),
   });

@@ -17,11 +17,11 @@ export interface Maintenance {
 export function shardMaintenance(worker: WorkerThread): Maintenance {
   const { host, access, start, executor, args, reply, latency, dispatcher, durability } = worker;
   const { latches, headers, heartbeats, process } = access;
-  const { workers } = start.shared;
+  const ownerOf = access.owners.ofShard;
   const shards = new ShardMaintenance({
     ...{ ctx: executor.ctx, latches, headers, process, args, reply, steadyMs: host.clock.steadyMs },
-    owns: (shard) => shard % workers === start.worker,
-    isAbandoned: (shard, nowMs) => heartbeats.ageMs(FIRST_WORKER + (shard % workers), nowMs) > STUCK_MS,
+    owns: (shard) => ownerOf[shard] === start.worker,
+    isAbandoned: (shard, nowMs) => heartbeats.ageMs(FIRST_WORKER + ownerOf[shard], nowMs) > STUCK_MS,
   });
   let scheduled = false;
   const run = (nowMs: number): void => {

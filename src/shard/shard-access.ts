@@ -12,6 +12,7 @@ import { SizeLimits } from '../datatypes/size-limits.ts';
 import { KeyUsage } from '../keyspace/key-usage.ts';
 import { Keyspace } from '../keyspace/keyspace.ts';
 import { InterestTable } from './interest-table.ts';
+import { ShardOwners } from './shard-owners.ts';
 import {
   FIRST_WORKER,
   PAUSE_BITS,
@@ -32,6 +33,7 @@ export class ShardAccess {
   readonly spaces: readonly Keyspace[];
   /** The shard of each hash slot. */
   readonly shardOfSlot: Uint8Array;
+  readonly owners: ShardOwners;
   /** By shard: old bytes that a snapshot needs. */
   readonly snapshots: readonly CopyOnWriteStore[];
   /** Memory used by all snapshots. */
@@ -64,6 +66,7 @@ export class ShardAccess {
         new Keyspace(i, new Arena(shard.arena), shard.roots, shared.databases, hasher, this.limits, this.usage),
     );
     this.shardOfSlot = new Uint8Array(shared.slots);
+    this.owners = new ShardOwners(shared.owners);
     this.snapshotMemory = new SnapshotMemoryGauge(this.process, PROCESS.snapshotMemory, () => {
       return (Atomics.or(this.process, PROCESS.state, STATE.snapshotFull) & STATE.snapshotFull) === 0;
     });

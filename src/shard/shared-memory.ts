@@ -21,6 +21,7 @@ import { SNAPSHOT_GAUGE_WORDS } from '../../native-free-shm/snapshot-memory-gaug
 import { rootsBytes } from '../keyspace/keyspace.ts';
 import { createSlotMap } from '../keyspace/slot.ts';
 import { createInterestMemory, type InterestMemory } from './interest-memory.ts';
+import { createShardOwners } from './shard-owners.ts';
 
 /** Thread numbers are 1..63; areas with a place per thread have this many. */
 const THREAD_NUMBERS = 64;
@@ -194,6 +195,8 @@ export interface SharedMemory {
   databases: number;
   /** The shard of each hash slot, one byte per slot. */
   slots: SharedArrayBuffer;
+  /** The owner of each shard (shard-owners.ts). */
+  owners: SharedArrayBuffer;
 }
 
 const GIB = 2 ** 30;
@@ -234,6 +237,7 @@ export function createSharedMemory(options: SharedMemoryOptions): SharedMemory {
     workers: options.workers,
     databases: options.databases,
     slots: createSlotMap(options.shards),
+    owners: createShardOwners(options.shards, options.workers),
   };
 }
 

@@ -1,0 +1,59 @@
+/**
+ * Which worker owns each shard, and how many workers there are. Only the acceptor writes this table.
+ *
+ * An owner maintains its shards and gets the commands that are forwarded to them. The latch protects the data, so a thread that still
+ * sees the previous owner does no harm, and a move copies nothing.
+ *
+ * Invariant 1: every owner is in service. Workers 0 to `inService` - 1 are in service; a running worker with a higher number retires.
+ * Invariant 2: the epoch rises after each change. A reader that caches the table reads the epoch first.
+ */
+
+const EPOCH = 0;
+const IN_SERVICE = 1;
+const MOVES = 2;
+const FIRST_OWNER = 16;
+
+/** At the start the shards go to the workers in turn. */
+export function createShardOwners(shards: number, workers: number): SharedArrayBuffer {
+  const memory = new SharedArrayBuffer((FIRST_OWNER + shards) * 4);
+  const words = new Int32Array(memory);
+  words[IN_SERVICE] = workers;
+  for (let shard = 0; shard < shards; shard++) words[FIRST_OWNER + shard] = shard % workers;
+  return memory;
+}
+
+export class ShardOwners {
+  /** By shard: the worker that owns it. Read only. */
+  readonly ofShard: Int32Array;
+  private readonly words: Int32Array;
+
+  constructor(memory: SharedArrayBuffer) {
+    this.words = new Int32Array(memory, 0, FIRST_OWNER);
+    this.ofShard = new Int32Array(memory, FIRST_OWNER * 4);
+  }
+
+  get epoch(): number {
+    return Atomics.load(this.words, EPOCH);
+  }
+
+  /** The number of workers that own shards and get new connections. */
+  get inService(): number {
+    return Atomics.load(this.words, IN_SERVICE);
+  }
+
+  /** How often a shard has changed its owner. */
+  get moves(): number {
+    return this.words[MOVES];
+  }
+
+  /** Sets the owner of each shard and the number of workers in service. */
+  change(owners: ArrayLike<number>, inService = this.inService): void {
+    const { words, ofShard } = this;
+    // this order keeps invariant 1 for threads that read meanwhile
+    Atomics.store(words, IN_SERVICE, Math.max(inService, this.inService));
+    for (let shard = 0; shard < ofShard.length; shard++)
+      if (Atomics.exchange(ofShard, shard, owners[shard]) !== owners[shard]) words[MOVES]++;
+    Atomics.store(words, IN_SERVICE, inService);
+    Atomics.add(words, EPOCH, 1);
+  }
+}
