@@ -16,7 +16,13 @@ const PROJECT = import.meta.dirname;
  * What is started by its path: the program, and a file for each kind of thread. Each group is bundled by itself. Entries that share code
  * cut it into many small files, and each file costs each thread a millisecond at the start.
  */
-const ENTRIES = [['src/main'], ['workers/shard'], ['workers/journal', 'workers/sync-lane'], ['workers/background']];
+const ENTRIES = [
+  ['src/main'],
+  ['workers/shard'],
+  ['workers/journal', 'workers/sync-lane'],
+  ['workers/background'],
+  ['workers/load'],
+];
 
 /**
  * Takes the modules of Node.js with `getBuiltinModule`. An `import` reads all exports of a module, also those that Node.js loads only on

@@ -7,10 +7,11 @@
  *     [--subscribers 1,100,1000] [--parts scripts,multi,blocking,publish] [--name atomic]
  */
 import { parseArgs } from 'node:util';
+import { median } from '../src/tune/rounds.ts';
 import { SKEIN } from '../test/server/server-command.ts';
 import { type LoadFigures, runLoad, type UnitPlan } from './atomic-load.ts';
 import { type Load, measure, type Sample } from './compare-measure.ts';
-import { type Cell, median, writeReport } from './compare-report.ts';
+import { type Cell, writeReport } from './compare-report.ts';
 import { type Contender, cpuMicros, startContenders, stopContenders } from './compare-servers.ts';
 import { handOver } from './hand-over.ts';
 

@@ -5,9 +5,9 @@
  *   npx node bench/blocking-latency.ts [--rounds 6] [--pushes 500] [--waiters 0,1,10000] [--workers 1,2]
  */
 import { parseArgs } from 'node:util';
+import { median } from '../src/tune/rounds.ts';
 import type { RespClient } from '../test/server/resp-client.ts';
 import { SKEIN } from '../test/server/server-command.ts';
-import { median } from './compare-report.ts';
 import { type Contender, cpuMicros, startContenders, stopContenders } from './compare-servers.ts';
 import { handOver } from './hand-over.ts';
 

@@ -1,6 +1,8 @@
 /** Medians, ratios and the two result files of a comparison. */
+
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { cpus } from 'node:os';
+import { median } from '../src/tune/rounds.ts';
 import type { Load, Sample } from './compare-measure.ts';
 
 /** All samples of one load on one server. */
@@ -29,12 +31,6 @@ export interface Report {
   readonly cells: readonly Cell[];
   readonly memory: readonly MemoryRow[];
   readonly data: readonly DataRow[];
-}
-
-export function median(values: readonly number[]): number {
-  const sorted = [...values].sort((a, b) => a - b);
-  const middle = sorted.length >> 1;
-  return sorted.length % 2 === 1 ? sorted[middle] : (sorted[middle - 1] + sorted[middle]) / 2;
 }
 
 function medians(samples: readonly Sample[]): Sample {

@@ -8,10 +8,10 @@ import { execFileSync } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { availableParallelism, loadavg, tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { median } from '../src/tune/rounds.ts';
 import { SKEIN_FROM_SOURCE } from '../test/server/server-command.ts';
 import { ServerProcess } from '../test/server/server-process.ts';
 import { pauseFor } from '../test/server/wait-until.ts';
-import { median } from './compare-report.ts';
 import { cpuMs, residentMb } from './process-use.ts';
 
 const DIST = join(import.meta.dirname, '../dist');

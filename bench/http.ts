@@ -10,10 +10,10 @@ import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'no
 import { cpus, loadavg, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs, promisify } from 'node:util';
+import { median } from '../src/tune/rounds.ts';
 import { isInstalled, PROJECT_FOLDER, SKEIN, STOCK } from '../test/server/server-command.ts';
 import { freePort, ServerGroup } from '../test/server/server-process.ts';
 import { waitUntil } from '../test/server/wait-until.ts';
-import { median } from './compare-report.ts';
 
 const { values } = parseArgs({
   options: {

@@ -1,5 +1,5 @@
 /** The table of bench/script-speed.ts: medians, and their ratios to stock Redis. */
-import { median } from './compare-report.ts';
+import { median } from '../src/tune/rounds.ts';
 import type { Figures } from './script-task.ts';
 
 /** All samples of one measurement on one server. */

@@ -1,5 +1,5 @@
 /** Measures servers in turns, and shows the medians of their figures beside those of stock Redis. */
-import { median } from './compare-report.ts';
+import { inTurns, mediansOf } from '../src/tune/rounds.ts';
 
 type Row = readonly (string | number)[];
 
@@ -15,22 +15,13 @@ export async function alternate<S extends { readonly name: string }>(
   rounds: number,
   once: (server: S) => Promise<Figures>,
 ): Promise<[string, Figures][]> {
-  const found = all.map((): Figures[] => []);
-  for (let round = 0; round < rounds; round++)
-    for (let turn = 0; turn < all.length; turn++) {
-      const at = (round + turn) % all.length;
-      const figures = await once(all[at]);
-      const shown = Object.entries(figures).map(([name, value]) => `${name} ${value.toFixed(2)}`);
-      process.stderr.write(`${round + 1}/${rounds} ${all[at].name}: ${shown.join(', ')}\n`);
-      found[at].push(figures);
-    }
+  const found = await inTurns(all, rounds, async (server, round) => {
+    const figures = await once(server);
+    const shown = Object.entries(figures).map(([name, value]) => `${name} ${value.toFixed(2)}`);
+    process.stderr.write(`${round + 1}/${rounds} ${server.name}: ${shown.join(', ')}\n`);
+    return figures;
+  });
   return all.map(({ name }, at) => [name, mediansOf(found[at])]);
-}
-
-function mediansOf(rounds: readonly Figures[]): Figures {
-  return Object.fromEntries(
-    Object.keys(rounds[0]).map((name) => [name, median(rounds.map((figures) => figures[name]))]),
-  );
 }
 
 /** Table rows: each figure with its ratio to stock Redis. */

@@ -8,11 +8,12 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { loadavg, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
+import { median } from '../src/tune/rounds.ts';
 import { SKEIN, STOCK } from '../test/server/server-command.ts';
 import { ServerProcess } from '../test/server/server-process.ts';
 import { connectTls, FILES, tlsOptions } from '../test/server/tls-server.ts';
 import { type Load, measure, type Sample } from './compare-measure.ts';
-import { type Cell, median, writeReport } from './compare-report.ts';
+import { type Cell, writeReport } from './compare-report.ts';
 import type { Contender } from './compare-servers.ts';
 import { type LoopPause, REPORT_MS } from './event-loop-watch.ts';
 

@@ -57,9 +57,19 @@ const MAY_IMPORT: Record<string, readonly string[]> = {
   'src/http': [...BELOW_HANDLERS, 'src/journal', 'src/command-api', 'src/dashboard'],
   'src/net': [...BELOW_HANDLERS, ...BESIDE, ...COMMANDS, 'src/threads', 'src/data-set', 'src/http'],
   'src/embedded': [...BELOW_HANDLERS, ...BESIDE, ...COMMANDS, 'src/threads', 'src/data-set', 'src/net'],
-  workers: [...BELOW_HANDLERS, ...BESIDE, ...COMMANDS, 'src/threads', 'src/data-set', 'src/net', 'src/embedded'],
+  workers: [
+    ...BELOW_HANDLERS,
+    ...BESIDE,
+    ...COMMANDS,
+    'src/threads',
+    'src/data-set',
+    'src/net',
+    'src/embedded',
+    'src/tune',
+  ],
   'src/cli': ['src/admin'],
-  src: ['workers', 'src/env', 'src/admin', 'src/cli'],
+  'src/tune': ['src/cli'],
+  src: ['workers', 'src/env', 'src/admin', 'src/cli', 'src/tune'],
 };
 
 /** Every TypeScript file of the project. */
@@ -120,7 +130,7 @@ interface Ban {
 const nowhere = () => false;
 const EDGES = ['src/env', 'src/threads', 'src/data-set', 'src/net', 'src/http', 'src/dashboard', 'src/embedded'];
 const edges = (path: string) =>
-  [...EDGES, 'src/cli', 'workers', 'bench', 'test'].some((room) => path.startsWith(`${room}/`));
+  [...EDGES, 'src/cli', 'src/tune', 'workers', 'bench', 'test'].some((room) => path.startsWith(`${room}/`));
 const BANS: readonly Ban[] = [
   { what: 'the clock belongs to src/env', pattern: /\bDate\.now\b|\bnew Date\(\)/, allowed: edges },
   { what: 'randomness belongs to src/env', pattern: /\bMath\.random\b|\brandomBytes\b/, allowed: edges },

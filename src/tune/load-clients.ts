@@ -1,0 +1,144 @@
+/** The clients of one thread of the load generator. Each sends a pipeline, waits for its replies, and sends the next. */
+import { once } from 'node:events';
+import { writeSync } from 'node:fs';
+import net from 'node:net';
+import { performance } from 'node:perf_hooks';
+import type { MessagePort } from 'node:worker_threads';
+import { ReplyCounter } from './reply-counter.ts';
+import { keyGroups, RequestMix } from './request-templates.ts';
+import { addTime, newBuckets } from './time-buckets.ts';
+import type { Workload } from './workload.ts';
+
+/** A server on this machine. */
+export interface LoadTarget {
+  readonly port: number;
+  readonly password?: string;
+}
+
+export type LoadOrder =
+  | { readonly kind: 'open'; readonly target: LoadTarget; readonly workload: Workload; readonly clients: number[] }
+  | { readonly kind: 'run'; readonly ms: number }
+  | { readonly kind: 'close' };
+
+export interface ThreadResult {
+  readonly commands: number;
+  readonly ms: number;
+  readonly times: Float64Array;
+  /** Share of the time in which the thread did not wait for the server. */
+  readonly busy: number;
+}
+
+export type LoadAnswer = { readonly result?: ThreadResult; readonly failure?: string };
+
+interface LoadClient {
+  readonly socket: net.Socket;
+  readonly replies: ReplyCounter;
+  readonly group: number;
+  fd: number;
+  owed: number;
+  sentAt: number;
+}
+
+class LoadClients {
+  private readonly workload: Workload;
+  private readonly mix: RequestMix;
+  private readonly input = Buffer.allocUnsafe(256 << 10);
+  private readonly clients: LoadClient[] = [];
+  private readonly times = newBuckets();
+  private commands = 0;
+  private endsAt = 0;
+  /** Clients that wait for replies. */
+  private active = 0;
+  private failure = '';
+  private wake = (): void => {};
+
+  constructor(workload: Workload) {
+    this.workload = workload;
+    this.mix = new RequestMix(workload);
+  }
+
+  async connect({ port, password }: LoadTarget, number: number): Promise<void> {
+    const onread = { buffer: this.input, callback: (length: number) => this.read(client, length) };
+    const socket = net.connect({ host: '127.0.0.1', port, noDelay: true, onread });
+    const group = number % keyGroups(this.workload).groups;
+    const client: LoadClient = { socket, replies: new ReplyCounter(), group, fd: -1, owed: 1, sentAt: 0 };
+    this.clients.push(client);
+    socket.on('error', (error) => this.fail(error.message));
+    socket.on('close', () => this.fail('the server closed a connection'));
+    await once(socket, 'connect');
+    client.fd = (socket as unknown as { _handle: { fd?: number } })._handle.fd ?? -1;
+    socket.write(password === undefined ? 'PING\r\n' : `AUTH ${password}\r\n`);
+    await this.finished(1);
+  }
+
+  async run(ms: number): Promise<ThreadResult> {
+    const before = performance.eventLoopUtilization();
+    const began = performance.now();
+    this.endsAt = began + ms;
+    this.commands = 0;
+    this.times.fill(0);
+    for (const client of this.clients) this.send(client, performance.now());
+    await this.finished(this.clients.length);
+    const busy = performance.eventLoopUtilization(before).utilization;
+    return { commands: this.commands, ms: performance.now() - began, times: this.times, busy };
+  }
+
+  close(): void {
+    for (const { socket } of this.clients) socket.destroy();
+  }
+
+  private async finished(clients: number): Promise<void> {
+    this.active = clients;
+    if (this.failure === '') await new Promise<void>((resolve) => (this.wake = resolve));
+    if (this.failure !== '') throw new Error(this.failure);
+  }
+
+  private fail(reason: string): void {
+    this.failure ||= reason;
+    this.wake();
+  }
+
+  private read(client: LoadClient, length: number): boolean {
+    const replies = client.replies.count(this.input, length);
+    if (client.replies.error !== '') this.fail(`the server answered: ${client.replies.error}`);
+    const now = performance.now();
+    addTime(this.times, now - client.sentAt, replies);
+    this.commands += replies;
+    client.owed -= replies;
+    if (client.owed > 0) return true;
+    if (now < this.endsAt) this.send(client, now);
+    else if (--this.active === 0) this.wake();
+    return true;
+  }
+
+  /** Writes to the descriptor if it can: a write to the stream makes several objects. */
+  private send(client: LoadClient, now: number): void {
+    const { out } = this.mix;
+    const length = this.mix.draw(client.group);
+    client.owed = this.workload.pipeline;
+    client.sentAt = now;
+    let written = 0;
+    try {
+      if (client.fd >= 0 && !client.socket.destroyed) written = writeSync(client.fd, out, 0, length);
+    } catch {
+      // the stream waits for room, or reports the error
+    }
+    if (written < length) client.socket.write(Buffer.from(out.subarray(written, length)));
+  }
+}
+
+/** Answers each order with one message. */
+export function serveLoadOrders(port: MessagePort): void {
+  let clients: LoadClients | undefined;
+  const obey = async (order: LoadOrder): Promise<LoadAnswer> => {
+    if (order.kind === 'run') return { result: await clients!.run(order.ms) };
+    clients?.close();
+    if (order.kind === 'close') return {};
+    clients = new LoadClients(order.workload);
+    for (const number of order.clients) await clients.connect(order.target, number);
+    return {};
+  };
+  port.on('message', async (order: LoadOrder) => {
+    port.postMessage(await obey(order).catch((error: Error) => ({ failure: error.message })));
+  });
+}

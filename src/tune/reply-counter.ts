@@ -1,0 +1,49 @@
+/** Counts RESP2 replies in a stream of bytes. It copies nothing and skips the contents of strings. */
+
+const [LF, CR, DOLLAR, STAR, MINUS, ZERO] = Buffer.from('\n\r$*-0');
+
+export class ReplyCounter {
+  /** The first error reply, or ''. */
+  error = '';
+  private errorSoFar = '';
+  /** First byte of the line that is being read; 0 between lines. */
+  private type = 0;
+  /** The number in that line; below 0 for nil. */
+  private length = 0;
+  /** Bytes of a string that have not arrived yet. */
+  private skipped = 0;
+  /** Parts that the current reply still lacks. */
+  private owed = 1;
+
+  /** Returns how many replies end in bytes[0, end). */
+  count(bytes: Uint8Array, end: number): number {
+    let replies = 0;
+    for (let pos = 0; pos < end; ) {
+      if (this.skipped > 0) {
+        const step = Math.min(this.skipped, end - pos);
+        pos += step;
+        this.skipped -= step;
+        if (this.skipped > 0) break;
+      } else if (!this.endsPart(bytes[pos++])) continue;
+      if (--this.owed > 0) continue;
+      this.owed = 1;
+      replies++;
+    }
+    return replies;
+  }
+
+  private endsPart(byte: number): boolean {
+    const { type, length } = this;
+    if (type === 0) this.type = byte;
+    else if (byte === LF) {
+      this.type = this.length = 0;
+      if (type === DOLLAR && length >= 0) this.skipped = length + 2;
+      else if (type === STAR && length > 0) this.owed += length;
+      else if (type === MINUS) this.error ||= this.errorSoFar;
+      return this.skipped === 0;
+    } else if (byte === CR) return false;
+    else if (type === DOLLAR || type === STAR) this.length = byte === MINUS ? -1 : length * 10 + byte - ZERO;
+    else if (type === MINUS) this.errorSoFar += String.fromCharCode(byte);
+    return false;
+  }
+}

@@ -1,0 +1,92 @@
+/** Requests as bytes. Each command is encoded once; a request is a copy with other digits in its keys. */
+import { ELEMENTS, IMITATIONS, type KeyKind } from './imitations.ts';
+import { sumOf, type Workload } from './workload.ts';
+
+const TAG_DIGITS = 4;
+const KEY_DIGITS = 9;
+const ZERO = 48;
+
+export function kindsOf({ mix }: Workload): KeyKind[] {
+  return [...new Set(Object.keys(mix).flatMap((name) => IMITATIONS.get(name)!.kind ?? []))];
+}
+
+/** The keys of each kind form groups, which are hash tags unless the workload uses all slots. A client uses one group. */
+export function keyGroups(workload: Workload): { groups: number; keysInGroup: number } {
+  const groups = workload.slots === 'client' ? workload.clients : 1;
+  return { groups, keysInGroup: Math.ceil(workload.keys / Math.max(1, kindsOf(workload).length) / groups) };
+}
+
+function putDigits(out: Uint8Array, at: number, digits: number, number: number): void {
+  for (let pos = at + digits - 1, rest = number; pos >= at; pos--, rest = (rest / 10) | 0)
+    out[pos] = ZERO + (rest % 10);
+}
+
+const randomBelow = (limit: number): number => (Math.random() * limit) | 0;
+
+export class RequestTemplate {
+  readonly bytes: Buffer;
+  private readonly tags: number[];
+  private readonly keys: number[];
+  private readonly elements: number[];
+  private readonly keysInGroup: number;
+
+  constructor(form: string, kind: KeyKind | null, workload: Workload) {
+    // @, # and ? mark the places of the digits
+    const tag = workload.slots === 'all' ? '' : `{${'@'.repeat(TAG_DIGITS)}}`;
+    const words = form
+      .replaceAll('<key>', `${tag}${kind}:${'#'.repeat(KEY_DIGITS)}`)
+      .replaceAll('<n>', '?')
+      .split(' ')
+      .map((word) => (word === '<value>' ? 'v'.repeat(workload.valueBytes) : word));
+    const text = `*${words.length}\r\n${words.map((word) => `$${word.length}\r\n${word}\r\n`).join('')}`;
+    const places = (mark: RegExp) => [...text.matchAll(mark)].map(({ index }) => index);
+    this.bytes = Buffer.from(text, 'latin1');
+    this.tags = places(/@+/g);
+    this.keys = places(/#+/g);
+    this.elements = places(/\?/g);
+    this.keysInGroup = keyGroups(workload).keysInGroup;
+  }
+
+  /** Writes a request and returns its end. Without `key` the keys are random. */
+  write(out: Uint8Array, at: number, group: number, key = -1): number {
+    const { bytes, tags, keys, elements } = this;
+    out.set(bytes, at);
+    for (let i = 0; i < tags.length; i++) putDigits(out, at + tags[i], TAG_DIGITS, group);
+    for (let i = 0; i < keys.length; i++)
+      putDigits(out, at + keys[i], KEY_DIGITS, key < 0 ? randomBelow(this.keysInGroup) : key);
+    for (let i = 0; i < elements.length; i++) out[at + elements[i]] = ZERO + randomBelow(ELEMENTS);
+    return at + bytes.length;
+  }
+}
+
+/** Draws commands by their weights. */
+export class RequestMix {
+  /** Holds the latest pipeline. */
+  readonly out: Buffer;
+  private readonly templates: RequestTemplate[];
+  /** For each template, the share of it and of those before it. */
+  private readonly bounds: number[];
+  private readonly pipeline: number;
+
+  constructor(workload: Workload) {
+    const weights = Object.values(workload.mix);
+    this.bounds = weights.map((_, i) => sumOf(weights.slice(0, i + 1)) / sumOf(weights));
+    this.templates = Object.keys(workload.mix)
+      .map((name) => IMITATIONS.get(name)!)
+      .map(({ form, kind }) => new RequestTemplate(form, kind, workload));
+    this.pipeline = workload.pipeline;
+    this.out = Buffer.allocUnsafe(this.pipeline * Math.max(...this.templates.map(({ bytes }) => bytes.length)));
+  }
+
+  /** Writes a pipeline into `out` and returns its length. */
+  draw(group: number): number {
+    let end = 0;
+    for (let left = this.pipeline; left > 0; left--) {
+      const lot = Math.random();
+      let i = 0;
+      while (lot >= this.bounds[i]) i++;
+      end = this.templates[i].write(this.out, end, group);
+    }
+    return end;
+  }
+}

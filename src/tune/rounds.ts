@@ -1,0 +1,28 @@
+/** Measurements in turns: a change in the machine's speed then hits all contenders alike. */
+
+export function median(values: readonly number[]): number {
+  const sorted = [...values].sort((a, b) => a - b);
+  const middle = sorted.length >> 1;
+  return sorted.length % 2 === 1 ? sorted[middle] : (sorted[middle - 1] + sorted[middle]) / 2;
+}
+
+/** The median of each figure. */
+export function mediansOf<F extends Readonly<Record<string, number>>>(rounds: readonly F[]): F {
+  const names = Object.keys(rounds[0]);
+  return Object.fromEntries(names.map((name) => [name, median(rounds.map((figures) => figures[name]))])) as F;
+}
+
+/** Measures each contender once per round. Each round starts with another one. Returns the results by contender and round. */
+export async function inTurns<C, R>(
+  all: readonly C[],
+  rounds: number,
+  once: (contender: C, round: number) => Promise<R>,
+): Promise<R[][]> {
+  const found = all.map((): R[] => []);
+  for (let round = 0; round < rounds; round++)
+    for (let turn = 0; turn < all.length; turn++) {
+      const at = (round + turn) % all.length;
+      found[at].push(await once(all[at], round));
+    }
+  return found;
+}

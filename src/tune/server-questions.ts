@@ -1,0 +1,42 @@
+/** Single commands to a server, beside the load. */
+import type { Reply } from '../cli/reply-tree.ts';
+import { ServerLink } from '../cli/server-link.ts';
+import type { LoadTarget } from './load-clients.ts';
+
+const PATIENCE_MS = 60_000;
+
+export type InfoFields = ReadonlyMap<string, string>;
+
+/** Rejects if `work` takes a minute longer than expected: a server that hangs must not hang the program. */
+export function inTime<T>(work: Promise<T>, expectedMs = 0): Promise<T> {
+  return new Promise((resolve, reject) => {
+    const timer = setTimeout(() => reject(new Error('the server does not answer')), expectedMs + PATIENCE_MS);
+    work.then(resolve, reject).finally(() => clearTimeout(timer));
+  });
+}
+
+/** Throws if the reply is an error. */
+export async function ask(link: ServerLink, ...words: string[]): Promise<Reply> {
+  link.send(words);
+  const reply = await inTime(link.next());
+  if (reply.kind === 'error') throw new Error(`${words[0]} failed: ${reply.text}`);
+  return reply;
+}
+
+export function infoFields(text: string): InfoFields {
+  return new Map([...text.matchAll(/^([^#:\r\n]+):(.*)$/gm)].map(([, name, value]) => [name, value]));
+}
+
+export async function askInfo(link: ServerLink, section: string): Promise<InfoFields> {
+  return infoFields((await ask(link, 'INFO', section)).text);
+}
+
+export async function withLink<T>({ port, password }: LoadTarget, use: (link: ServerLink) => Promise<T>): Promise<T> {
+  const link = await ServerLink.open({ host: '127.0.0.1', port, socket: '', tls: null });
+  try {
+    if (password !== undefined) await ask(link, 'AUTH', password);
+    return await use(link);
+  } finally {
+    link.close();
+  }
+}

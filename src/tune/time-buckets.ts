@@ -1,0 +1,21 @@
+/** A histogram of times from a microsecond to ten minutes. Each bucket is 1 % wider than the one before it. */
+
+const BUCKETS = 2048;
+const PER_E = 100;
+
+export function newBuckets(): Float64Array {
+  return new Float64Array(BUCKETS);
+}
+
+export function addTime(buckets: Float64Array, ms: number, count: number): void {
+  buckets[Math.min(BUCKETS - 1, Math.round(Math.log(Math.max(1, ms * 1000)) * PER_E))] += count;
+}
+
+/** The time in ms that `share` of all entries of the histograms do not exceed. */
+export function timeAt(histograms: readonly Float64Array[], share: number): number {
+  const merged = newBuckets().map((_, i) => histograms.reduce((sum, buckets) => sum + buckets[i], 0));
+  let left = share * merged.reduce((sum, count) => sum + count, 0);
+  let i = 0;
+  for (; left > merged[i]; i++) left -= merged[i];
+  return Math.exp(i / PER_E) / 1000;
+}

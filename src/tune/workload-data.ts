@@ -1,0 +1,42 @@
+/** The keys that a workload finds in the server. */
+import type { ServerLink } from '../cli/server-link.ts';
+import { CREATORS, valuesIn } from './imitations.ts';
+import type { LoadTarget } from './load-clients.ts';
+import { keyGroups, kindsOf, RequestTemplate } from './request-templates.ts';
+import { inTime, withLink } from './server-questions.ts';
+import { sumOf, type Workload } from './workload.ts';
+
+const BATCH_BYTES = 1 << 20;
+/** A generous guess for a key without its values. */
+const KEY_BYTES = 200;
+
+export function bytesOfKey(workload: Workload): number {
+  const values = kindsOf(workload).map((kind) => valuesIn(CREATORS[kind]));
+  return KEY_BYTES + (workload.valueBytes * sumOf(values)) / Math.max(1, values.length);
+}
+
+export function createKeys(target: LoadTarget, workload: Workload): Promise<void> {
+  const { groups, keysInGroup } = keyGroups(workload);
+  const keys = groups * keysInGroup;
+  return withLink(target, async (link) => {
+    for (const kind of kindsOf(workload)) {
+      const template = new RequestTemplate(CREATORS[kind], kind, workload);
+      const batch = Math.ceil(BATCH_BYTES / template.bytes.length);
+      for (let first = 0; first < keys; first += batch) {
+        const count = Math.min(batch, keys - first);
+        const out = Buffer.allocUnsafe(count * template.bytes.length);
+        for (let n = first, at = 0; at < out.length; n++)
+          at = template.write(out, at, n % groups, Math.floor(n / groups));
+        link.write(out);
+        await inTime(readReplies(link, count));
+      }
+    }
+  });
+}
+
+async function readReplies(link: ServerLink, count: number): Promise<void> {
+  for (let left = count; left > 0; left--) {
+    const reply = link.take() ?? (await link.next());
+    if (reply.kind === 'error') throw new Error(`the server answered: ${reply.text}`);
+  }
+}

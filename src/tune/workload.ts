@@ -1,0 +1,67 @@
+/** What the clients of a measurement do. */
+import { UsageError } from '../cli/option-values.ts';
+import { IMITATIONS } from './imitations.ts';
+
+/** Where the keys of a client are. */
+export const SLOT_USES = {
+  all: 'in all hash slots',
+  client: 'in one hash slot per client',
+  one: 'in one hash slot',
+} as const;
+
+export interface Workload {
+  /** Weights by the name of the command, in lower case. */
+  readonly mix: Readonly<Record<string, number>>;
+  readonly valueBytes: number;
+  readonly keys: number;
+  readonly clients: number;
+  /** Commands that a client sends before it waits for their replies. */
+  readonly pipeline: number;
+  readonly slots: keyof typeof SLOT_USES;
+}
+
+/** The usual workload of memtier_benchmark. */
+export const USUAL_WORKLOAD: Workload = {
+  mix: { get: 10, set: 1 },
+  valueBytes: 256,
+  keys: 100_000,
+  clients: 50,
+  pipeline: 1,
+  slots: 'all',
+};
+
+export const MOST = { valueBytes: 16 << 20, keys: 100_000_000, clients: 9000, pipeline: 10_000 } as const;
+
+/** Throws UsageError. The workload may come from a file, so its types are checked too. */
+export function checkWorkload(workload: Workload): void {
+  for (const [name, most] of Object.entries(MOST)) {
+    const value = workload[name as keyof typeof MOST];
+    if (!Number.isInteger(value) || value < 1 || value > most)
+      throw new UsageError(`${name} must be a whole number from 1 to ${most}.`);
+  }
+  if (!Object.hasOwn(SLOT_USES, workload.slots)) throw new UsageError('slots must be all, client or one.');
+  const mix = Object.entries(workload.mix ?? {});
+  if (mix.length === 0) throw new UsageError('The mix names no command.');
+  for (const [name, weight] of mix) {
+    if (!IMITATIONS.has(name))
+      throw new UsageError(`Cannot imitate '${name}'. Possible commands: ${[...IMITATIONS.keys()].join(', ')}.`);
+    if (!Number.isFinite(weight) || weight <= 0) throw new UsageError(`The weight of ${name} must be above 0.`);
+  }
+}
+
+export function sumOf(numbers: readonly number[]): number {
+  return numbers.reduce((sum, number) => sum + number, 0);
+}
+
+/** "GET 90.9 %, SET 9.1 %". */
+export function sharesText(weights: Workload['mix'], total = sumOf(Object.values(weights))): string {
+  return Object.entries(weights)
+    .sort(([, a], [, b]) => b - a)
+    .map(([name, weight]) => `${name.toUpperCase()} ${Number(((100 * weight) / total).toPrecision(3))} %`)
+    .join(', ');
+}
+
+export function workloadText({ mix, valueBytes, keys, clients, pipeline, slots }: Workload): string {
+  const senders = `${clients} client${clients === 1 ? '' : 's'}, ${pipeline === 1 ? 'no pipeline' : `pipelines of ${pipeline}`}`;
+  return `${sharesText(mix)}; values of ${valueBytes} bytes; ${senders}; ${keys.toLocaleString('en')} keys ${SLOT_USES[slots]}`;
+}

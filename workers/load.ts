@@ -1,0 +1,5 @@
+/** A thread of the load generator of `skein tune`. */
+import { parentPort } from 'node:worker_threads';
+import { serveLoadOrders } from '../src/tune/load-clients.ts';
+
+serveLoadOrders(parentPort!);
