@@ -1,20 +1,22 @@
 /**
  * Client connections in shared memory, for CLIENT LIST, CLIENT KILL, WATCH and blocking commands. Each connection has one record.
  *
- *   head     for each worker:  Int32 [ open records | records ever used | 1: a client is to be closed | of the first worker: lock of evictLargest ], Float64 [ memory of its clients ]
- *            then one Int64: the last client id
- *   records  worker 0: record 0, 1, 2 …; worker 1: …
+ *   head     for each worker:  Int32 [ its connections | 1: a client is to be closed ], Float64 [ what it has added to the memory of clients ]
+ *            then the pool:  Int64 [ the last client id ], Int32 [ lock | open records | records ever used | first free record + 1 | lock of evictLargest ]
+ *   records  one pool for all workers: a connection that moves to another worker keeps its record
  *   record   1088 bytes:
  *     0..63    Int32: sequence, state, kill word, flags, db, command id, fd, resp, lengths of the six texts
  *     64..127  Float64: id, created ms, last used ms, bytes of: query, output, all memory, arguments, free query buffer
  *     128..    texts with fixed places: addr, laddr, name, libName, libVersion, user
  *     1024..   Int32: subscriptions to channels, patterns, shard channels | Float64: id of the client that gets its invalidations
  *     1048..   Int32: watch word, queued commands + 1, watched keys, claim word | Float64: bytes of queued commands | Int32: tracked prefixes, number of the user
+ *     1080..   Int32: worker and PINNED, next free record + 1
  *
  * The connection's worker writes the record. All threads read it.
  * Invariant 1: state, id and texts change only while the sequence is odd. Readers repeat if it was odd or has changed.
  * Invariant 2: the kill word contains the client's id, so it cannot close the next connection with this record. It is stored before the
- *   worker's word in `head`, which the worker clears before it checks all records: no request is missed.
+ *   worker's word in `head`, which the worker clears before it checks all records: no request is missed. A worker checks the kill word of
+ *   a connection that has moved to it after `takeOver`.
  * Invariant 3: WATCH puts a new even ticket into the watch word. A thread that changes a watched key makes it odd, under the latch
  *   of the key's shard and by compare-exchange (src/shard/interest-table.ts).
  * Invariant 4: a blocked client has an even ticket in its claim word. What ends the wait (an element, a timeout, CLIENT UNBLOCK, the end of
@@ -58,6 +60,10 @@ const CLAIM = 265;
 const PREFIXES = 268;
 const D_QUEUED_BYTES = 133;
 const USER = 269;
+const WORKER = 270;
+const NEXT_FREE = 271;
+/** In the word WORKER: see `pin`. */
+const PINNED = 1 << 16;
 
 /** Offset and size of each text in a record. */
 const TEXTS = {
@@ -75,11 +81,11 @@ const STATE_OPEN = 1;
 
 const HEAD_WORDS_PER_WORKER = 16;
 const HEAD_OPEN = 0;
-const HEAD_USED = 1;
-const HEAD_KILL_WANTED = 2;
-const HEAD_LOCK = 3;
+const HEAD_KILL_WANTED = 1;
 const HEAD_DOUBLES_PER_WORKER = 8;
-const HEAD_D_TOTAL = 2;
+const HEAD_D_TOTAL = 1;
+const POOL = { lock: 2, open: 3, used: 4, firstFree: 5, evictionLock: 6 } as const;
+const POOL_WORDS = 8;
 /** Estimated memory of a subscription, a watched key or a tracked prefix. */
 const LISTED_BYTES = 128;
 /** Smaller buffers do not count: a running command has its arguments and its reply there. */
@@ -111,7 +117,7 @@ export interface ClientRecordsMemory {
   head: SharedArrayBuffer;
   records: SharedArrayBuffer;
   workers: number;
-  recordsPerWorker: number;
+  capacity: number;
 }
 
 /** In latin1, and cut to their size in the record. */
@@ -184,39 +190,39 @@ function killWord(id: number): number {
 }
 
 /** The system commits the memory as records are used. */
-export function createClientRecords(workers: number, recordsPerWorker: number): ClientRecordsMemory {
+export function createClientRecords(workers: number, capacity: number): ClientRecordsMemory {
   return {
-    head: new SharedArrayBuffer(workers * HEAD_WORDS_PER_WORKER * 4 + 8),
-    records: sharedBytes(workers * recordsPerWorker * RECORD_BYTES),
+    head: new SharedArrayBuffer((workers * HEAD_WORDS_PER_WORKER + POOL_WORDS) * 4),
+    records: sharedBytes(capacity * RECORD_BYTES),
     workers,
-    recordsPerWorker,
+    capacity,
   };
 }
 
 export class ClientRecords {
   private readonly head: Int32Array;
-  /** By worker, HEAD_D_TOTAL: memory of its clients. Only the worker writes it. */
+  private readonly pool: Int32Array;
+  /** By worker, HEAD_D_TOTAL. Only the worker writes it. Connections move, so only the sum of all has a meaning. */
   private readonly totals: Float64Array;
   private readonly newestId: BigInt64Array;
   private readonly i32: Int32Array;
   private readonly f64: Float64Array;
   private readonly bytes: Buffer;
   private readonly workers: number;
-  private readonly perWorker: number;
+  private readonly capacity: number;
   private readonly worker: number;
-  /** Free records of this worker. Only it opens and closes them. */
-  private readonly free: number[] = [];
 
   /** `worker`: this thread's worker number; -1: it only reads. */
   constructor(memory: ClientRecordsMemory, worker: number) {
     this.head = new Int32Array(memory.head);
     this.totals = new Float64Array(memory.head);
-    this.newestId = new BigInt64Array(memory.head, memory.workers * HEAD_WORDS_PER_WORKER * 4, 1);
+    this.pool = this.head.subarray(memory.workers * HEAD_WORDS_PER_WORKER);
+    this.newestId = new BigInt64Array(memory.head, this.pool.byteOffset, 1);
     this.i32 = wordsOf(memory.records);
     this.f64 = doublesOf(memory.records);
     this.bytes = bufferOf(memory.records);
     this.workers = memory.workers;
-    this.perWorker = memory.recordsPerWorker;
+    this.capacity = memory.capacity;
     this.worker = worker;
   }
 
@@ -227,14 +233,14 @@ export class ClientRecords {
 
   /** Returns a record for a new connection; -1: all are in use. */
   open(opening: ClientOpening): number {
-    const place = this.takePlace();
-    if (place < 0) return -1;
-    const record = this.worker * this.perWorker + place;
+    const record = underWordLock(this.pool, POOL.lock, () => this.takeFromPool());
+    if (record < 0) return -1;
     const w = record * RECORD_WORDS;
     const d = record * RECORD_DOUBLES;
     const i32 = this.i32;
     Atomics.add(i32, w + SEQUENCE, 1);
     i32[w + STATE] = STATE_OPEN;
+    i32[w + WORKER] = this.worker;
     i32[w + KILL] = 0;
     i32[w + FLAGS] = opening.isUnixSocket ? CLIENT_FLAG.unixSocket : 0;
     i32[w + DB] = 0;
@@ -265,14 +271,14 @@ export class ClientRecords {
     return record;
   }
 
-  private takePlace(): number {
-    const freed = this.free.pop();
-    if (freed !== undefined) return freed;
-    const at = this.worker * HEAD_WORDS_PER_WORKER + HEAD_USED;
-    const used = this.head[at];
-    if (used >= this.perWorker) return -1;
-    Atomics.store(this.head, at, used + 1);
-    return used;
+  private takeFromPool(): number {
+    const { pool } = this;
+    const freed = pool[POOL.firstFree] - 1;
+    if (freed < 0 && pool[POOL.used] === this.capacity) return -1;
+    pool[POOL.open]++;
+    if (freed < 0) return pool[POOL.used]++;
+    pool[POOL.firstFree] = this.i32[freed * RECORD_WORDS + NEXT_FREE];
+    return freed;
   }
 
   close(record: number): void {
@@ -284,7 +290,32 @@ export class ClientRecords {
     this.i32[w + STATE] = STATE_FREE;
     Atomics.add(this.i32, w + SEQUENCE, 1);
     Atomics.sub(this.head, this.worker * HEAD_WORDS_PER_WORKER + HEAD_OPEN, 1);
-    this.free.push(record % this.perWorker);
+    const { pool } = this;
+    underWordLock(pool, POOL.lock, () => {
+      this.i32[w + NEXT_FREE] = pool[POOL.firstFree];
+      pool[POOL.firstFree] = record + 1;
+      pool[POOL.open]--;
+    });
+  }
+
+  /** The connection has moved to this worker, where it has the file descriptor `fd`. */
+  takeOver(record: number, fd: number): void {
+    const w = record * RECORD_WORDS;
+    const from = this.workerOf(record);
+    this.i32[w + FD] = fd;
+    // another thread may set PINNED at the same time
+    Atomics.add(this.i32, w + WORKER, this.worker - from);
+    Atomics.add(this.head, this.worker * HEAD_WORDS_PER_WORKER + HEAD_OPEN, 1);
+    Atomics.sub(this.head, from * HEAD_WORDS_PER_WORKER + HEAD_OPEN, 1);
+  }
+
+  /** Keeps a connection at its worker, which is returned. A move that has begun still ends. For any thread. */
+  pin(record: number): number {
+    return Atomics.or(this.i32, record * RECORD_WORDS + WORKER, PINNED) & ~PINNED;
+  }
+
+  isPinned(record: number): boolean {
+    return (Atomics.load(this.i32, record * RECORD_WORDS + WORKER) & PINNED) !== 0;
   }
 
   /** Called once per batch. */
@@ -314,7 +345,7 @@ export class ClientRecords {
     const buffers = f64[d + D_QUERY] + f64[d + D_QUERY_FREE] + f64[d + D_ARGUMENTS] + f64[d + D_OUTPUT];
     const total =
       RECORD_BYTES + (buffers < MIN_BUFFER_BYTES ? 0 : buffers) + f64[d + D_QUEUED_BYTES] + listed * LISTED_BYTES;
-    this.totals[this.workerOf(record) * HEAD_DOUBLES_PER_WORKER + HEAD_D_TOTAL] += total - f64[d + D_TOTAL];
+    this.totals[this.worker * HEAD_DOUBLES_PER_WORKER + HEAD_D_TOTAL] += total - f64[d + D_TOTAL];
     f64[d + D_TOTAL] = total;
   }
 
@@ -336,7 +367,7 @@ export class ClientRecords {
    * rings their workers. One thread at a time does so, or each would close enough of them.
    */
   evictLargest(maxBytes: number): { record: number; id: number }[] {
-    return underWordLock(this.head, HEAD_LOCK, () => {
+    return underWordLock(this.pool, POOL.evictionLock, () => {
       const { i32, f64 } = this;
       const open = this.openRecords().filter((record) => !this.killWanted(record));
       const bytesOf = (record: number): number => f64[record * RECORD_DOUBLES + D_TOTAL];
@@ -360,12 +391,9 @@ export class ClientRecords {
 
   private openRecords(): number[] {
     const records = [];
-    for (let worker = 0; worker < this.workers; worker++) {
-      const first = worker * this.perWorker;
-      const used = Atomics.load(this.head, worker * HEAD_WORDS_PER_WORKER + HEAD_USED);
-      for (let record = first; record < first + used; record++)
-        if (this.i32[record * RECORD_WORDS + STATE] === STATE_OPEN) records.push(record);
-    }
+    const used = Atomics.load(this.pool, POOL.used);
+    for (let record = 0; record < used; record++)
+      if (this.i32[record * RECORD_WORDS + STATE] === STATE_OPEN) records.push(record);
     return records;
   }
 
@@ -499,14 +527,12 @@ export class ClientRecords {
   }
 
   workerOf(record: number): number {
-    return Math.floor(record / this.perWorker);
+    return Atomics.load(this.i32, record * RECORD_WORDS + WORKER) & ~PINNED;
   }
 
   /** Open connections of all workers. */
   count(): number {
-    let sum = 0;
-    for (let worker = 0; worker < this.workers; worker++) sum += this.countOf(worker);
-    return sum;
+    return Atomics.load(this.pool, POOL.open);
   }
 
   countOf(worker: number): number {

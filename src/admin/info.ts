@@ -91,6 +91,8 @@ function clients(source: InfoSource, fields: InfoFields): void {
   fields.add('paused_reason', pause.endMs === 0 ? 'none' : 'client_pause');
   fields.add('paused_actions', pause.endMs === 0 ? 'none' : pause.all ? 'all' : 'write');
   fields.add('paused_timeout_milliseconds', pause.endMs === 0 ? 0 : Math.max(0, pause.endMs - source.nowMs()));
+  fields.add('fixed_clients', source.counters.sum('fixedConnections'));
+  fields.add('serving_workers', source.counters.sum('servingWorkers'));
   for (let worker = 0; worker < source.workers; worker++) {
     fields.add(`worker${worker}_clients`, source.clients.countOf(worker));
   }
@@ -265,6 +267,9 @@ const PLAIN_STATS: readonly [field: string, counter: CounterName][] = [
   ['latch_waits', 'latchWaits'],
   ['latch_turns', 'latchTurns'],
   ['forwarded_commands', 'forwardedCommands'],
+  ['single_shard_commands', 'singleShardCommands'],
+  ['owner_commands', 'ownerCommands'],
+  ['connection_moves', 'connectionMoves'],
   ['scripts_taken_back', 'scriptsTakenBack'],
   ['total_net_repl_output_bytes', 'replicaOutputBytes'],
   ['total_net_repl_input_bytes', 'replicationInputBytes'],
@@ -301,6 +306,10 @@ function stats(source: InfoSource, fields: InfoFields): void {
   fields.add('instantaneous_input_kbps', (samples.inputBytesPerSecond() / 1024).toFixed(2));
   fields.add('instantaneous_output_kbps', (samples.outputBytesPerSecond() / 1024).toFixed(2));
   for (const [field, counter] of PLAIN_STATS) fields.add(field, counters.sum(counter));
+  fields.add(
+    'owner_commands_perc',
+    `${ratio(counters.sum('ownerCommands') * 100, counters.sum('singleShardCommands'))}%`,
+  );
   const { pushes } = source;
   fields.add('pubsub_channels', pushes.channelCount());
   fields.add('pubsub_patterns', pushes.patternCount());

@@ -1,8 +1,15 @@
 /** Counters for INFO. Each thread has a Float64Array and needs no lock: `counters[COUNTER.changes]++`. INFO shows the sums. */
 import type { Counters } from '../../native-free-shm/counters.ts';
 
-/** Counters that CONFIG RESETSTAT keeps: save points use the changes, memory in use is no statistic, and monitoring tools follow the busy time of threads. */
-export const KEPT_COUNTERS: readonly string[] = ['changes', 'scriptHeapBytes', 'busyMs', 'localDeadlines'];
+/** Counters that CONFIG RESETSTAT keeps: save points use the changes, memory and threads in use are no statistics, and monitoring tools follow the busy time of threads. */
+export const KEPT_COUNTERS: readonly string[] = [
+  'fixedConnections',
+  'servingWorkers',
+  'changes',
+  'scriptHeapBytes',
+  'busyMs',
+  'localDeadlines',
+];
 
 export const COUNTER_NAMES = [
   'connectionsReceived',
@@ -21,6 +28,11 @@ export const COUNTER_NAMES = [
   'latchWaits',
   'latchTurns',
   'forwardedCommands',
+  'singleShardCommands',
+  'ownerCommands',
+  'connectionMoves',
+  'fixedConnections',
+  'servingWorkers',
   'outputLimitDisconnections',
   'inputLimitDisconnections',
   'changes',

@@ -20,6 +20,13 @@ export const OWN_SETTINGS = [
     "Where a command runs if another worker owns its key. auto = on the client's worker if possible, ring = always on the owner.",
     { implemented: true },
   ),
+  choice(
+    'connection-routing',
+    ['slot', 'even'],
+    'slot',
+    'Which worker serves a connection. slot = only as many workers serve as the load needs, and open connections move to idle workers and to the owner of their keys. even = a new connection goes to the worker with the fewest, and stays there.',
+    { implemented: true },
+  ),
   custom('shard-appendfsync', new ShardPoliciesCodec(), '', 'Shards with their own appendfsync policy.', {
     implemented: true,
   }),

@@ -21,6 +21,7 @@ import type { ReplicaOptions } from '../replication/replica-options.ts';
 import type { StreamLog } from '../replication/stream-log.ts';
 import type { Args } from '../resp/args.ts';
 import type { ScriptRuntime } from '../scripting/script-runtime.ts';
+import { ClientTraffic } from './client-traffic.ts';
 import type { CommandTable } from './command.ts';
 import type { HotKeys } from './hot-keys.ts';
 import { REPLY_MODE } from './reply-mode.ts';
@@ -141,6 +142,7 @@ export class Session implements Listener {
   /** Watched keys, and the ticket under which they are registered (src/dispatch/watches.ts). */
   watched: WatchedKey[] = [];
   watchTicket = 0;
+  readonly traffic = new ClientTraffic();
 
   constructor(server: ServerContext, id: number) {
     this.server = server;
@@ -160,6 +162,18 @@ export class Session implements Listener {
   get waitsUnserved(): boolean {
     const { blocked, server, record } = this;
     return blocked !== null && server.clients.claimTicket(record) === blocked.ticket;
+  }
+
+  /** It has state in its worker that usually lasts as long as the connection. */
+  get isBoundToWorker(): boolean {
+    const isReplica = this.feed !== null || this.replicaOptions !== null;
+    return this.isSubscriber || this.isMonitor || this.tracking !== null || isReplica;
+  }
+
+  /** Its worker keeps nothing for it, so it can move to another one (rule "move in a neutral state"). */
+  get isNeutral(): boolean {
+    const isInTransaction = this.multi !== null || this.watched.length > 0;
+    return !this.parked && !isInTransaction && !this.isBoundToWorker;
   }
 
   park(): void {

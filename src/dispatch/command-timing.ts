@@ -238,8 +238,8 @@ export class CommandTiming {
     return (this.segmentBeganMs = this.steadyMs());
   }
 
-  /** Ends the segment. `id`: of its last command if `args` still has that one, else -1. */
-  closeSegment(calls: number, id: number, args: Args, client: SlowLogClient): void {
+  /** Ends the segment, and returns the time, steady ms. `id`: of its last command if `args` still has that one, else -1. */
+  closeSegment(calls: number, id: number, args: Args, client: SlowLogClient): number {
     const now = this.steadyMs();
     if (this.alertUntilMs > 0 && now >= this.alertUntilMs) {
       this.alertUntilMs = 0;
@@ -248,14 +248,15 @@ export class CommandTiming {
     const untimedMs = now - this.segmentBeganMs - this.segmentTimedMs;
     const slowMs = this.slowerThanMicros < 0 ? Number.POSITIVE_INFINITY : this.slowerThanMicros / 1000;
     const lateMs = this.latencyThresholdMs > 0 ? this.latencyThresholdMs : Number.POSITIVE_INFINITY;
-    if (untimedMs < slowMs && untimedMs < lateMs) return;
+    if (untimedMs < slowMs && untimedMs < lateMs) return now;
     // all calls were timed, so the time was spent in parsing
-    if (this.timesAll || calls === this.segmentCalls) return;
+    if (this.timesAll || calls === this.segmentCalls) return now;
     if (calls - this.segmentCalls === 1 && id >= 0) {
       if (this.segmentTimedMs === 0) this.noteSlow(this.commands[id], args, untimedMs, client);
-      return;
+      return now;
     }
     this.alertUntilMs = now + ALERT_MS;
     this.choosePeriods();
+    return now;
   }
 }

@@ -55,6 +55,8 @@ export const LATER = 3;
 const NOT_QUEUED = 2;
 
 const COMMANDS_PROCESSED = COUNTER.commandsProcessed;
+const SINGLE_SHARD_COMMANDS = COUNTER.singleShardCommands;
+const OWNER_COMMANDS = COUNTER.ownerCommands;
 /** With maxmemory, a batch of a pipeline runs only if this much more would fit. */
 const BATCH_BYTES = 32 * 1024;
 
@@ -205,6 +207,7 @@ export class Dispatcher {
     this.pushes.reads.begin(session, session.tracking !== null && this.takesTracks(session));
     const shard = this.executor.router.route(command, args, session.db);
     if (shard < SEVERAL_SHARDS) return this.replies.refuse(session, command, routeError(shard), start);
+    if (shard >= 0) this.countUse(session, shard, 1);
     if (shard >= 0 && this.isForwarded(shard) && !command.runsOnClientThread)
       return this.forward(session, command, args, shard);
     this.executor.gateBits = bits & PROCESS_BITS;
@@ -229,6 +232,20 @@ export class Dispatcher {
   /** PipelineHost. */
   admitsBatch(shard: number): boolean {
     return !this.isForwarded(shard) && !this.pushes.log.anyMonitor && this.evictor.hasRoom(BATCH_BYTES);
+  }
+
+  /** Counts commands of one shard, for INFO and for the routing of connections. */
+  countUse(session: Session, shard: number, commands: number): void {
+    const owner = this.ownerOf[shard];
+    this.counters[SINGLE_SHARD_COMMANDS] += commands;
+    this.counters[OWNER_COMMANDS] += commands * +(owner === this.transport.worker);
+    session.traffic.note(owner, commands);
+  }
+
+  /** The same for the script or transaction that has just run. */
+  private countLastUse(session: Session): void {
+    const { held, heldCount } = this.executor.ctx;
+    if (heldCount === 1) this.countUse(session, held[0], 1);
   }
 
   private isForwarded(shard: number): boolean {
@@ -265,6 +282,7 @@ export class Dispatcher {
     this.executor.gateBits = bits & PROCESS_BITS;
     if (this.scripts.run(session, command, args, this.reply, false, false) !== DONE)
       return this.wait(session, command, args);
+    this.countLastUse(session);
     if (began !== 0) this.timing.end(command, args, began, session);
     return this.replies.finish(session, command, start);
   }
@@ -324,6 +342,7 @@ export class Dispatcher {
     this.executor.gateBits = bits & PROCESS_BITS;
     this.pushes.reads.begin(session, session.tracks);
     if (this.transactions.run(session, command, false, false) !== DONE) return this.wait(session, command, args);
+    this.countLastUse(session);
     if (began !== 0) this.timing.end(command, args, began, session);
     if (session.tracking !== null) session.tracking.caching = null;
     if (this.pushes.log.anyMonitor) feedMonitors(this.pushes.log, session, command, args);

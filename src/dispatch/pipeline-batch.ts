@@ -45,6 +45,7 @@ export interface PipelineHost {
   /** See Dispatcher. */
   readonly generation: number;
   renew(stateBits: number): void;
+  countUse(session: Session, shard: number, commands: number): void;
   /** May commands of this shard run in batches? No while clients use MONITOR, with maxmemory, and for shards that another worker serves. */
   admitsBatch(shard: number): boolean;
 }
@@ -174,6 +175,7 @@ export class PipelineBatch {
     const { commands, args } = pipeline;
     const last = commands[to - 1]!;
     this.counters[COMMANDS_PROCESSED] += to - from;
+    this.host.countUse(session, args[from].keyShard, to - from);
     session.lastCommand = last.id;
     this.lastReplyAt = start;
     if (this.ctx.large.active) this.executor.finishLarge(this.reply, start, last);

@@ -8,6 +8,8 @@ export interface ServerSettings {
   shards?: number;
   /** Where a command runs if another worker owns its key. auto = on the client's worker if possible, ring = always on the owner. Default: auto. */
   'cross-shard'?: 'auto' | 'ring';
+  /** Which worker serves a connection. slot = only as many workers serve as the load needs, and open connections move to idle workers and to the owner of their keys. even = a new connection goes to the worker with the fewest, and stays there. Default: slot. */
+  'connection-routing'?: 'slot' | 'even';
   /** Shards with their own appendfsync policy. Default: none. */
   'shard-appendfsync'?: string | readonly string[];
   /** Durability of some keys: a pattern (as in KEYS) or db:<number>, then none (not in the append-only file), everysec or always. The first match decides. Can be given several times. Default: none. */

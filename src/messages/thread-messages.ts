@@ -25,6 +25,7 @@ import type { ReplicaPlace } from '../replication/replica-table.ts';
 import type { ReplicationMemory } from '../replication/replication-memory.ts';
 import type { ScriptStoreMemory } from '../scripting/script-store.ts';
 import type { SharedMemory } from '../shard/shared-memory.ts';
+import type { RoutingFromWorker, RoutingToWorker } from './routing-messages.ts';
 import type { SyncFromWorker, SyncToWorker } from './sync-messages.ts';
 
 /** The first message to every worker. */
@@ -63,6 +64,8 @@ export interface ThreadStart {
   rings: SharedArrayBuffer[][];
   /** True: sockets read into a static buffer; false: `data` events. */
   staticReader: boolean;
+  /** Open connections can move between workers. */
+  movesConnections: boolean;
   sockets: SocketSource;
   identity: Identity;
 }
@@ -115,6 +118,7 @@ export type ToWorker =
   /** The role may have changed: worker 0 follows the setting replicaof. */
   | { kind: 'follow'; hasNewMaster: boolean }
   | SyncToWorker
+  | RoutingToWorker
   /** The next step in the full synchronization of the replica whose connection has the id `client`. */
   | { kind: 'sync-step'; client: number; step: SyncStep }
   /** May come twice; `now`: discard replies that wait for the disk. */
@@ -140,6 +144,7 @@ export type FromWorker =
   /** A replica is online, or has gone. */
   | { kind: 'replicas-changed' }
   | SyncFromWorker
+  | RoutingFromWorker
   /** During a failover: the new master has accepted this server as its replica, or `problem` says why not. */
   | { kind: 'handed-over'; problem: string }
   | { kind: 'subscriptions-checked' }
@@ -148,7 +153,7 @@ export type FromWorker =
 
 /** The acceptor as a worker sees it: the port of a thread, or the other end of src/embedded/local-worker.ts. */
 export interface AcceptorLink {
-  postMessage(message: FromWorker): void;
+  postMessage(message: FromWorker, transfer?: ArrayBuffer[]): void;
   on(event: 'message', listener: (message: ToWorker) => void): unknown;
 }
 
@@ -156,6 +161,8 @@ export interface AcceptorLink {
 export type AcceptorRequest =
   /** DEBUG RELOAD; `loadsAof`: DEBUG LOADAOF. */
   | { kind: 'reload'; loadsAof: boolean }
+  /** DEBUG SHUFFLE-CLIENTS. */
+  | { kind: 'shuffle-clients' }
   | { kind: 'save'; how: SaveHow }
   /** CONFIG SET has changed port, tls-port or bind. */
   | { kind: 'listen' }

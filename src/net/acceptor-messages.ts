@@ -27,6 +27,13 @@ export function acceptorHandlers(acceptor: Acceptor): MessageHandlers<FromWorker
   return {
     'load-failed': ({ message }) => startup.fatal(`${CANNOT_LOAD}: ${message}`),
     log: ({ level, text }) => log.line(level, text),
+    'load-report': ({ worker, report }) => acceptor.router.noteReport(worker, report),
+    'client-leaves': ({ from, to, client }) =>
+      supervisor.send(acceptor.newConnections.pass(from, to), { kind: 'client-arrives', client }, [client.handle]),
+    'shuffle-clients': (message) => {
+      acceptor.router.shuffle();
+      answer(message)('+OK\r\n');
+    },
     pause: async (message) => {
       await clientPause.request(message.endMs, message.all);
       answer(message)('+OK\r\n');

@@ -1,7 +1,9 @@
 /** The periodic tasks of the acceptor, which run once in the process. To add one, add it to the list. */
+
 import { enumWord } from '../admin/settings-table.ts';
 import type { Acceptor } from './acceptor.ts';
 import type { PeriodicTask } from './periodic-tasks.ts';
+import { ROUND_MS } from './routing/load-meter.ts';
 
 export function acceptorTasks(acceptor: Acceptor): PeriodicTask[] {
   const { access, counters, samples, shutdown, saving, prefaulter, journalThreads, latchHolds, log, settings } =
@@ -15,6 +17,7 @@ export function acceptorTasks(acceptor: Acceptor): PeriodicTask[] {
     },
     { name: 'end the process if a shard is half changed', everyMs: 100, run: () => shutdown.checkShards() },
     { name: 'take snapshots at save points, rewrite journals', everyMs: 100, run: () => saving.tick() },
+    { name: 'route connections', everyMs: ROUND_MS, run: () => acceptor.router.tick() },
     { name: 'prefault memory', everyMs: 100, run: () => prefaulter.tick() },
     { name: 'start journal threads that are needed', everyMs: 100, run: () => journalThreads.tick() },
     { name: 'log long latch holds', everyMs: 100, run: () => latchHolds.tick() },

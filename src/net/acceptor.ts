@@ -24,6 +24,7 @@ import { Saving } from '../data-set/saving.ts';
 import { Snapshots } from '../data-set/snapshots.ts';
 import { systemFiles } from '../env/files.ts';
 import type { Host } from '../env/host.ts';
+import { idleCoresMeter } from '../env/idle-cores.ts';
 import { randomHex } from '../env/random.ts';
 import type { Identity } from '../messages/thread-messages.ts';
 import { StreamLog } from '../replication/stream-log.ts';
@@ -51,6 +52,7 @@ import { createProcessMemory, type ProcessMemory } from './process-memory.ts';
 import { resumeHistory, saveHistory } from './replica/history-restart.ts';
 import { ReplicaRole } from './replica/replica-role.ts';
 import { Rest } from './rest.ts';
+import { ConnectionRouter } from './routing/connection-router.ts';
 import { ServiceManager } from './service-manager.ts';
 import { Shutdown } from './shutdown.ts';
 import { readerWorks } from './socket-adoption.ts';
@@ -86,7 +88,8 @@ export class Acceptor {
   readonly journalThreads: JournalThreads;
   readonly latchHolds: LatchHoldReport;
   readonly clientPause: ClientPause;
-  private readonly newConnections: NewConnections;
+  readonly newConnections: NewConnections;
+  readonly router: ConnectionRouter;
   readonly listeners: TcpListeners;
   readonly stream: StreamLog;
   readonly fullSyncs: FullSyncs;
@@ -175,12 +178,20 @@ export class Acceptor {
     this.latchHolds = new LatchHoldReport(host, access, shared, (text) => log.line('warning', text));
     this.newConnections = new NewConnections({
       ...{ settings, clock: host.clock, access, workers, counters: counters.own(workers) },
+      serving: () => this.router.serving,
       isOpen: () => {
         users.sync();
         return users.isOpen;
       },
       send: (worker, socket, port) => supervisor.send(worker, { kind: 'client', socket, port }),
       denyTls: (worker, socket, reply) => supervisor.send(worker, { kind: 'deny-tls', socket, reply }),
+    });
+    this.router = new ConnectionRouter({
+      ...{ settings, owners: access.owners, counters: counters.own(workers), steadyMs: host.clock.steadyMs },
+      idleCores: idleCoresMeter(),
+      openConnections: () => this.newConnections.open,
+      isStuck: (worker) => this.newConnections.isStuck(worker),
+      send: (worker, message) => supervisor.send(worker, message),
     });
     this.listeners = new TcpListeners({
       ...{ settings, tls: new TlsStore(memory.tls) },
@@ -213,6 +224,9 @@ export class Acceptor {
     access.setState(STATE.loading, true);
     const staticReader = process.env['SKEIN_READER'] !== 'data' && (await readerWorks());
     if (!staticReader) log.line('notice', 'Connections are read through plain data events');
+    // a socket with `data` events may hold bytes that it has read
+    this.router.canMove =
+      staticReader && this.sockets.way === 'transfer' && this.supervisor.workers[0].isLocal !== true;
     await this.listen();
     // after listening: if the port is taken, the pid file may be that of the other server
     startup.writePidFile();
@@ -323,7 +337,7 @@ export class Acceptor {
     const sources = this.startup.step('Workers cannot get connections', () => sockets.prepare(workers));
     for (const [worker, source] of sources.entries()) {
       const place = { thread: FIRST_WORKER + worker, worker, threads, sockets: source };
-      supervisor.give({ ...memory, ...place, staticReader, identity });
+      supervisor.give({ ...memory, ...place, staticReader, movesConnections: this.router.canMove, identity });
     }
     const ready = supervisor.nextOfAll('ready');
     if (this.settings.flag('appendonly')) this.journalThreads.start();

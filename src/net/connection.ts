@@ -14,6 +14,8 @@
  * Many clients send a whole pipeline before they read the first reply. So a paused connection still reads input whenever the client may
  * have to finish sending first (`acceptsInput`), up to client-query-buffer-limit.
  *
+ * A connection that is to move to another worker pauses as soon as it is neutral, and leaves when its output has left (`isLeaving`).
+ *
  * Invariant 1: beyond OUTPUT_PAUSE_BYTES, commands add no more output than there is unparsed input, plus BATCH_OUTPUT_BYTES and one reply.
  * Invariant 2: something always resumes a paused connection: the reply of the parked command, more input, or output that leaves the
  *   outbox or the kernel's queue. With a backlog alone, `resume` is scheduled.
@@ -48,6 +50,9 @@ const OUTPUT_PAUSE_BYTES = 1 << 20;
 const BATCH_OUTPUT_BYTES = 1 << 20;
 const BATCH_MS = 4;
 
+/** The destination of a connection that does not move. */
+const STAYS = -2;
+
 const NO_ARGS = new Args(0);
 
 /** What the connections of a worker share. */
@@ -65,6 +70,9 @@ export interface ConnectionThread {
   readonly clientRecords: ClientRecords;
   readonly clientMemory: ClientMemory;
   readonly timing: Pick<CommandTiming, 'openSegment' | 'closeSegment'>;
+  readonly loadMeter: { noteBatch(connection: Connection, ms: number): void };
+  /** Sends a connection to worker `to`, with its unparsed input. Called instead of `forget`. */
+  sendAway(session: Session, socket: Socket, input: Uint8Array, to: number): void;
   /** Starts a batch: returns unix ms, and brings `limits` up to date. */
   readClock(): number;
   /** Called once when the connection has closed. */
@@ -98,8 +106,13 @@ export class Connection implements Peer, OutputOwner {
   private batchBeganMs = 0;
   /** The last command; its arguments are valid until the batch ends. */
   private lastArgs = NO_ARGS;
+  /** Its kind of socket cannot move to another thread. */
+  readonly isFixed: boolean;
+  /** The worker that it is to move to. */
+  private destination = STAYS;
 
-  constructor(socket: Socket | LocalSocket, session: Session, thread: ConnectionThread) {
+  constructor(socket: Socket | LocalSocket, session: Session, thread: ConnectionThread, isFixed: boolean) {
+    this.isFixed = isFixed;
     this.socket = socket;
     this.input = new UnparsedInput(thread.inputs);
     this.output = new ConnectionOutput(socket, this, thread);
@@ -124,6 +137,7 @@ export class Connection implements Peer, OutputOwner {
       this.session.nowMs = this.thread.readClock();
       this.noteSizes();
       if (!this.isPaused) this.runInput();
+      else if (this.isLeaving) this.scheduleResume();
     } else if (input.buf === null) this.run(buf, start, end);
     else if (this.completesFrame(start, end)) this.run(buf, input.moveInFrontOf(buf, start), end);
     else {
@@ -142,7 +156,7 @@ export class Connection implements Peer, OutputOwner {
 
   /** No command may run now. */
   private get isPaused(): boolean {
-    return this.session.parked || this.isThrottled || this.ending || this.closed;
+    return this.session.parked || this.isThrottled || this.ending || this.closed || this.isLeaving;
   }
 
   /**
@@ -211,7 +225,7 @@ export class Connection implements Peer, OutputOwner {
     const next = this.runCommands(buf, pos, end, pipeline);
     thread.reply.most = Number.POSITIVE_INFINITY;
     pipeline.release();
-    this.closeSegment(next === end);
+    thread.loadMeter.noteBatch(this, this.closeSegment(next === end) - this.batchBeganMs);
     thread.clientRecords.touch(session.record, session.nowMs, session.lastCommand, session.db);
     if (next < end) this.keep(buf, next, end);
     else if (buf === this.input.buf) this.input.drop();
@@ -313,10 +327,10 @@ export class Connection implements Peer, OutputOwner {
   }
 
   /** See CommandTiming. `hasArgs`: the arguments of the last command are still valid. */
-  private closeSegment(hasArgs: boolean): void {
+  private closeSegment(hasArgs: boolean): number {
     const { thread, session } = this;
     const command = hasArgs ? session.lastCommand : -1;
-    thread.timing.closeSegment(thread.counters[COUNTER.commandsProcessed], command, this.lastArgs, session);
+    return thread.timing.closeSegment(thread.counters[COUNTER.commandsProcessed], command, this.lastArgs, session);
   }
 
   private protocolError(): void {
@@ -380,7 +394,7 @@ export class Connection implements Peer, OutputOwner {
     this.noteOutput();
     // MULTI, WATCH and subscriptions use memory, too
     this.thread.clientMemory.enforce(this.session.nowMs);
-    if (this.hasBacklog) this.scheduleResume();
+    if (this.hasBacklog || this.isLeaving) this.scheduleResume();
   }
 
   /** Called after the amount of output has changed. */
@@ -502,6 +516,7 @@ export class Connection implements Peer, OutputOwner {
     this.session.feed?.continue();
     this.noteOutput();
     if (this.ending) return this.endAfterOutput();
+    if (this.destination !== STAYS) this.scheduleResume();
     if (this.closed || !this.draining) return;
     // a client that reads is not idle
     this.session.nowMs = this.thread.readClock();
@@ -523,8 +538,53 @@ export class Connection implements Peer, OutputOwner {
 
   private readonly resumeNow = (): void => {
     this.resumeScheduled = false;
+    if (this.isLeaving && this.output.bytes === 0) this.leave();
     this.resume();
   };
+
+  // ---- moving to another worker
+
+  /** It can move now, or when its command or transaction has ended. */
+  get canMove(): boolean {
+    const { session } = this;
+    return (
+      !this.isFixed && !this.closed && !session.isBoundToWorker && !this.thread.clientRecords.isPinned(session.record)
+    );
+  }
+
+  /** Moves as soon as it is neutral. */
+  moveTo(worker: number): void {
+    if (!this.canMove) return;
+    this.destination = worker;
+    this.scheduleResume();
+  }
+
+  /** It waits only for its replies to leave the outbox. A client that does not read them may have to send more first, so it does not pause. */
+  private get isLeaving(): boolean {
+    if (this.destination === STAYS || !this.session.isNeutral) return false;
+    const hasPartialFrame = this.input.buf !== null && !this.hasBacklog;
+    return !hasPartialFrame && this.output.pendingBytes === 0 && !this.inputEnded && !this.ending;
+  }
+
+  private leave(): void {
+    const { destination, input, session } = this;
+    const socket = this.socket as Socket;
+    this.destination = STAYS;
+    if (!this.canMove || socket.destroyed) return;
+    const unparsed = new Uint8Array(input.buf?.subarray(input.start, input.end) ?? []);
+    input.drop();
+    this.noteSizes();
+    this.output.closed = true;
+    session.peer = null;
+    this.thread.sendAway(session, socket, unparsed, destination);
+  }
+
+  /** Takes the input that the previous worker has not run. */
+  continueWith(unparsed: Buffer): void {
+    this.append(unparsed, 0, unparsed.length);
+    this.hasBacklog = true;
+    this.scheduleResume();
+  }
 
   // ---- end
 

@@ -1,8 +1,10 @@
 /** New TCP connections, on the acceptor: which are refused, and which worker gets the others. */
+
 import type net from 'node:net';
 import { COUNTER } from '../admin/server-counters.ts';
 import type { SettingsStore } from '../admin/settings-store.ts';
 import type { Clock } from '../env/clock.ts';
+import { ANY_WORKER } from '../messages/routing-messages.ts';
 import type { PortKind } from '../messages/thread-messages.ts';
 import type { ShardAccess } from '../shard/shard-access.ts';
 import { FIRST_WORKER, PROCESS } from '../shard/shared-memory.ts';
@@ -18,10 +20,12 @@ const STUCK_MS = 500;
 export interface NewConnectionsParts {
   settings: SettingsStore;
   clock: Clock;
-  access: Pick<ShardAccess, 'process' | 'heartbeats'>;
+  access: Pick<ShardAccess, 'process' | 'heartbeats' | 'owners'>;
   /** May clients run commands without a password? */
   isOpen: () => boolean;
   workers: number;
+  /** See ConnectionRouter.serving. */
+  serving: () => number;
   /** The acceptor's own. */
   counters: Float64Array;
   send: (worker: number, socket: net.Socket, port: PortKind) => void;
@@ -31,7 +35,7 @@ export interface NewConnectionsParts {
 
 export class NewConnections {
   private readonly parts: NewConnectionsParts;
-  /** By worker: connections that it ever got. */
+  /** By worker: connections that it ever got, without those that have moved on. */
   private readonly handed: Float64Array;
   private accepting = false;
   /** Connections that arrived before `acceptAll`. */
@@ -61,13 +65,31 @@ export class NewConnections {
     const { settings, send, isOpen } = this.parts;
     if (!this.accepting) this.early.push([socket, port]);
     else if (settings.flag('protected-mode') && isOpen() && !isLoopback(socket)) this.refuse(socket, port, DENIED);
-    else if (this.handed.reduce((sum, _, worker) => sum + this.openOf(worker), 0) >= settings.number('maxclients'))
-      this.refuse(socket, port, TOO_MANY);
+    else if (this.open >= settings.number('maxclients')) this.refuse(socket, port, TOO_MANY);
     else if (!socket.destroyed) {
-      const worker = this.choose();
+      const worker = this.choose(port);
       this.handed[worker]++;
       send(worker, socket, port);
     }
+  }
+
+  /** An open connection has left worker `from`. Returns the worker that gets it: `to`, if that one can take it. */
+  pass(from: number, to: number): number {
+    this.handed[from]--;
+    const takesIt = to !== ANY_WORKER && to < this.parts.access.owners.inService && !this.isStuck(to);
+    const worker = takesIt ? to : this.choose('tcp');
+    this.handed[worker]++;
+    return worker;
+  }
+
+  /** Open connections of all workers. */
+  get open(): number {
+    return this.handed.reduce((sum, _, worker) => sum + this.openOf(worker), 0);
+  }
+
+  isStuck(worker: number): boolean {
+    const { access, clock } = this.parts;
+    return access.heartbeats.ageMs(FIRST_WORKER + worker, clock.wallMs()) > STUCK_MS;
   }
 
   private refuse(socket: net.Socket, port: PortKind, text: string): void {
@@ -76,7 +98,7 @@ export class NewConnections {
     else if (port === 'http') closeWith(socket, refusalOverHttp(text));
     // no handshake for too many clients: that would be more work than serving them
     else if (text === TOO_MANY) socket.destroy();
-    else this.parts.denyTls(this.choose(), socket, text);
+    else this.parts.denyTls(this.choose(port), socket, text);
   }
 
   /** Open connections of a worker. It counts those that have ended in 32 bits, which wrap. */
@@ -86,12 +108,14 @@ export class NewConnections {
     );
   }
 
-  /** The worker with the fewest open connections among those that are not stuck, or among all if all are. */
-  private choose(): number {
-    const nowMs = this.parts.clock.wallMs();
-    const all = Array.from(this.handed.keys());
-    const awake = all.filter((worker) => this.parts.access.heartbeats.ageMs(FIRST_WORKER + worker, nowMs) <= STUCK_MS);
-    const candidates = awake.length > 0 ? awake : all;
+  /**
+   * The worker with the fewest open connections among the first that are not stuck, or among all if all are. Only plain connections can move
+   * when the load grows, so the others go to all workers.
+   */
+  private choose(port: PortKind): number {
+    const all = Array.from({ length: this.parts.access.owners.inService }, (_, worker) => worker);
+    const awake = all.filter((worker) => !this.isStuck(worker));
+    const candidates = awake.length > 0 ? awake.slice(0, port === 'tcp' ? this.parts.serving() : undefined) : all;
     return candidates.reduce((best, worker) => (this.openOf(worker) < this.openOf(best) ? worker : best));
   }
 }

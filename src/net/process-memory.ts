@@ -33,7 +33,7 @@ const MAX_SYNC_LANES = 3;
 /** What every worker gets. */
 export type ProcessMemory = Omit<
   ThreadStart,
-  'thread' | 'worker' | 'threads' | 'staticReader' | 'sockets' | 'identity'
+  'thread' | 'worker' | 'threads' | 'staticReader' | 'movesConnections' | 'sockets' | 'identity'
 >;
 
 export function createProcessMemory(
@@ -52,7 +52,7 @@ export function createProcessMemory(
     shared: createSharedMemory({ shards, workers, databases, rootCount: 2 * databases, arenaBytes, hashKey }),
     settings: settingsMemory,
     journal: createJournalMemory(shards, { lanes: Math.min(shards - 1, MAX_SYNC_LANES) }),
-    clients: createClientRecords(workers, Math.min(settings.number('maxclients') + 64, MAX_CLIENT_RECORDS)),
+    clients: createClientRecords(workers, Math.min(workers * (settings.number('maxclients') + 64), MAX_CLIENT_RECORDS)),
     counters: new SharedArrayBuffer(Counters.bytes(COUNTER_NAMES, workers + 1)),
     commandStats: createCommandStats(COMMAND_ROOM, workers),
     errorStats: createErrorStats(workers),

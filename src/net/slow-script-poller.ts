@@ -108,7 +108,7 @@ export class SlowScriptPoller {
   private takeMessages(): void {
     const { host, takeMessage, onMessage } = this.parts;
     for (let message = takeMessage(); message !== undefined; message = takeMessage()) {
-      if (message.kind === 'client') onMessage(message);
+      if (message.kind === 'client' || message.kind === 'client-arrives') onMessage(message);
       else if (this.later.push(message) === 1) host.soon(this.handleLater);
     }
   }

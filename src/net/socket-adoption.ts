@@ -48,6 +48,18 @@ export function takeHandle(socket: net.Socket): object {
   return handle;
 }
 
+/** As `takeHandle`, for a socket that is being read. The handle can then be posted to another thread. */
+export function releaseHandle(socket: net.Socket): object {
+  const handle = takeHandle(socket) as { readStop(): void };
+  handle.readStop();
+  return handle;
+}
+
+/** A paused socket for a handle that another thread has released. */
+export function socketOf(handle: object): net.Socket {
+  return new net.Socket({ handle, pauseOnCreate: true } as unknown as net.SocketConstructorOpts);
+}
+
 /** True for TLS. */
 export function isEncrypted(socket: net.Socket): boolean {
   return (socket as { encrypted?: boolean }).encrypted === true;

@@ -1,22 +1,38 @@
 /** The connections of one worker. */
+
 import type { Socket } from 'node:net';
 import type { ClientRecords } from '../admin/client-records.ts';
 import { COUNTER } from '../admin/server-counters.ts';
 import { mayKeepSubscriptions } from '../command-api/permission.ts';
 import { type ServerContext, Session } from '../command-api/session.ts';
 import type { CommandConnection, ReplyTaker } from '../http/command-connection.ts';
+import type { MovingClient } from '../messages/routing-messages.ts';
 import type { Args } from '../resp/args.ts';
 import { Connection, type ConnectionThread } from './connection.ts';
 import { LocalSocket } from './local-socket.ts';
 import { refuseTooMany } from './new-connections.ts';
-import { addressText, adoptSocket, type ReadBuffer, socketFd } from './socket-adoption.ts';
+import { packSession, unpackSession } from './routing/packed-session.ts';
+import {
+  addressText,
+  adoptSocket,
+  isEncrypted,
+  type ReadBuffer,
+  releaseHandle,
+  socketFd,
+  socketOf,
+} from './socket-adoption.ts';
 import type { TlsHandshakes } from './tls-handshakes.ts';
+
+/** Tells a client with RESP3 to empty its cache. */
+const INVALIDATE_ALL = Buffer.from('>2\r\n$10\r\ninvalidate\r\n_\r\n');
 
 export interface WorkerClientsParts {
   server: ServerContext;
   thread: ConnectionThread;
   readBuffer: ReadBuffer | null;
   handshakes: TlsHandshakes;
+  /** Plain TCP connections can move to other workers. */
+  canMove: boolean;
   /** Called when a TCP connection of this worker has ended. */
   finished: () => void;
   /** CLIENT KILL may concern the connection to the master, which is not one of these. */
@@ -85,7 +101,10 @@ export class WorkerClients {
   }
 
   private connect(socket: Socket | LocalSocket, session: Session): Connection {
-    const connection = new Connection(socket, session, this.parts.thread);
+    const { thread, canMove } = this.parts;
+    const isFixed = !canMove || socket instanceof LocalSocket || session.isUnixSocket || isEncrypted(socket);
+    if (isFixed) thread.counters[COUNTER.fixedConnections]++;
+    const connection = new Connection(socket, session, thread, isFixed);
     this.connections.set(session.id, connection);
     return connection;
   }
@@ -106,16 +125,50 @@ export class WorkerClients {
 
   /** Called when a connection has closed. */
   forget(session: Session): void {
-    const isLocal = this.connections.get(session.id)?.isLocal;
-    if (!this.connections.delete(session.id)) return;
-    const { server, finished } = this.parts;
+    const connection = this.connections.get(session.id);
+    if (connection === undefined) return;
+    this.connections.delete(session.id);
+    const { server, thread, finished } = this.parts;
+    if (connection.isFixed) thread.counters[COUNTER.fixedConnections]--;
     session.leave();
     session.feed?.end();
     const subscriptions = server.pushes.leaving(session);
     // after the first step no push is sent
     if (subscriptions.next().done !== true) server.cleanup.add(subscriptions);
     this.records.close(session.record);
-    if (!session.isUnixSocket && !isLocal) finished();
+    if (!session.isUnixSocket && !connection.isLocal) finished();
+  }
+
+  /** See Connection.moveTo. The connection may have closed. */
+  move(sessionId: number, to: number): void {
+    this.connections.get(sessionId)?.moveTo(to);
+  }
+
+  moveAll(to: number): void {
+    for (const connection of this.connections.values()) connection.moveTo(to);
+  }
+
+  /** Forgets a connection that moves, and returns what its next worker needs. */
+  pack(session: Session, socket: Socket, input: Uint8Array): MovingClient {
+    this.connections.delete(session.id);
+    return { handle: releaseHandle(socket), session: packSession(session), input };
+  }
+
+  /** Takes over a connection from another worker. */
+  unpack({ handle, session: packed, input }: MovingClient): void {
+    const { server, thread, readBuffer } = this.parts;
+    const session = unpackSession(server, packed);
+    const socket = socketOf(handle);
+    this.records.takeOver(session.record, socketFd(socket));
+    thread.counters[COUNTER.connectionMoves]++;
+    adoptSocket(thread.host, socket, readBuffer, (adopted) => this.connect(adopted, session));
+    const connection = this.connections.get(session.id)!;
+    if (session.closeAfterReply || this.records.killWanted(session.record)) return connection.close();
+    if (input.length > 0) connection.continueWith(Buffer.from(input.buffer));
+    if (!this.records.isPinned(session.record)) return;
+    // it became the target of CLIENT TRACKING REDIRECT on its way, so it may have missed invalidations
+    server.pushes.log.wantRedirects(this.records.workerOf(session.record));
+    if (session.resp === 3) connection.stream(INVALIDATE_ALL, 0, INVALIDATE_ALL.length);
   }
 
   find(sessionId: number): Session | null {

@@ -59,9 +59,9 @@ export class WorkerControl implements ServerControl {
     this.feed = feed;
   }
 
-  /** Sends a message to the acceptor. */
-  send(message: FromWorker): void {
-    this.port.postMessage(message);
+  /** Sends a message to the acceptor. `handles`: those of sockets in the message. */
+  send(message: FromWorker, handles?: object[]): void {
+    this.port.postMessage(message, handles as ArrayBuffer[] | undefined);
   }
 
   logAt(level: LogLevel, text: string): void {

@@ -36,6 +36,11 @@ export function workerHandlers(worker: WorkerThread): MessageHandlers<ToWorker> 
       else if (port === 'tls') clients.beginTls(socket);
       else http.adopt(socket);
     },
+    'move-clients': ({ orders }) => {
+      for (const { id, to } of orders) clients.move(id, to);
+    },
+    'move-all-clients': ({ to }) => clients.moveAll(to),
+    'client-arrives': ({ client }) => clients.unpack(client),
     'deny-tls': ({ socket, reply }) => clients.denyTls(socket, reply),
     'listen-unix': async ({ path, mode }) => {
       const accept = host.guard((socket: Socket) => clients.adopt(socket, path), undefined);

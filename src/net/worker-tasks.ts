@@ -1,7 +1,10 @@
 /** The periodic tasks of a worker. To add one, add it to the list. When a task begins, the thread holds no latch. */
+
 import { performance } from 'node:perf_hooks';
 import { COUNTER } from '../admin/server-counters.ts';
+import { ANY_WORKER } from '../messages/routing-messages.ts';
 import { type PeriodicTask, REST_MS } from './periodic-tasks.ts';
+import { ROUND_MS } from './routing/load-meter.ts';
 import { shardMaintenance } from './worker-maintenance.ts';
 import type { WorkerThread } from './worker-thread.ts';
 
@@ -56,6 +59,24 @@ export function workerTasks(worker: WorkerThread): PeriodicTask[] {
       name: 'tell readers of the change feed that it has ended',
       everyMs: 1000,
       run: () => worker.server.feedReaders.continue(),
+    },
+    {
+      name: 'report the load, for the routing of connections',
+      everyMs: ROUND_MS,
+      run: () => {
+        const { loadMeter, start, access, control } = worker;
+        const report = loadMeter.report();
+        if (report !== null) control.send({ kind: 'load-report', worker: start.worker, report });
+        loadMeter.isOn =
+          start.movesConnections && access.owners.inService > 1 && settings.text('connection-routing') === 'slot';
+      },
+    },
+    {
+      name: 'give the connections of a retiring worker to the others',
+      everyMs: ROUND_MS,
+      run: () => {
+        if (worker.start.worker >= worker.access.owners.inService) clients.moveAll(ANY_WORKER);
+      },
     },
     { name: 'continue deferred cleanup', everyMs: 100, run: () => cleanup.work() },
     {

@@ -1,4 +1,5 @@
 /** A worker: its parts, and what its event loop does for them. */
+import type { Socket } from 'node:net';
 import { Counters } from '../../native-free-shm/counters.ts';
 import { DeferredCleanup } from '../../native-free-shm/deferred-cleanup.ts';
 import { RingReader, RingWriter } from '../../native-free-shm/ring.ts';
@@ -40,6 +41,7 @@ import { Outbox } from './outbox.ts';
 import { runPeriodically } from './periodic-tasks.ts';
 import { MasterLink } from './replica/master-link.ts';
 import { endRest, Rest } from './rest.ts';
+import { LoadMeter } from './routing/load-meter.ts';
 import { SlowScriptPoller } from './slow-script-poller.ts';
 import { ReadBuffer } from './socket-adoption.ts';
 import { receiveSockets } from './socket-arrivals.ts';
@@ -96,6 +98,7 @@ export class WorkerThread implements ConnectionThread {
   readonly localDeadlines;
   readonly outbox: Outbox;
   readonly clients: WorkerClients;
+  readonly loadMeter: LoadMeter;
   readonly http: HttpSockets;
   readonly slowScripts: SlowScriptPoller;
   readonly replication: StreamLog;
@@ -183,7 +186,9 @@ export class WorkerThread implements ConnectionThread {
       mostGatherTurns: shared.workers === 1 ? GATHER_TURNS_ALONE : GATHER_TURNS,
     });
     const finished = (): void => void Atomics.add(access.process, PROCESS.finished + thread, 1);
+    this.loadMeter = new LoadMeter(this.counters);
     this.clients = new WorkerClients({
+      canMove: start.movesConnections,
       server,
       thread: this,
       readBuffer: start.staticReader ? ReadBuffer.get() : null,
@@ -293,6 +298,11 @@ export class WorkerThread implements ConnectionThread {
 
   forget(session: Session): void {
     this.clients.forget(session);
+  }
+
+  sendAway(session: Session, socket: Socket, input: Uint8Array, to: number): void {
+    const client = this.clients.pack(session, socket, input);
+    this.control.send({ kind: 'client-leaves', from: this.start.worker, to, client }, [client.handle]);
   }
 
   logClosing(session: Session, before: string, after: string): void {

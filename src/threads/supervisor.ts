@@ -84,9 +84,10 @@ export class Supervisor {
     this.journalMayEnd = true;
   }
 
-  send(worker: number, message: ToWorker): void {
+  /** `handles`: those of open connections in the message. */
+  send(worker: number, message: ToWorker, handles?: object[]): void {
     if ('socket' in message) this.parts.sendSocket(this.workers[worker], worker, message);
-    else this.workers[worker].postMessage(message);
+    else this.workers[worker].postMessage(message, handles as ArrayBuffer[] | undefined);
   }
 
   broadcast(message: ToWorker): void {

@@ -43,6 +43,11 @@ export interface Exit {
 }
 
 const QUIET: Options = { save: '', appendonly: 'no', 'repl-diskless-sync-delay': 0 };
+/**
+ * Under the light load of a test, one worker would serve all clients, and no race between workers could show. Benchmarks run without
+ * vitest, and get the default.
+ */
+const SPREAD: Options = process.env['VITEST'] === undefined ? {} : { 'connection-routing': 'even' };
 /** What src/main.ts would put there. */
 const PREPARED: Readonly<Record<string, string>> = {
   NODE_COMPILE_CACHE: join(tmpdir(), 'node-compile-cache'),
@@ -235,7 +240,7 @@ function commandLine(start: StartOptions, port: number, folder: string): [string
     writeFileSync(file, start.config);
     args.push(file);
   }
-  const options = { ...QUIET, ...start.options, ...(skein ? start.skeinOptions : {}) };
+  const options = { ...QUIET, ...(skein ? SPREAD : {}), ...start.options, ...(skein ? start.skeinOptions : {}) };
   args.push('--port', String(port), '--bind', '127.0.0.1', '--dir', folder);
   for (const [name, value] of Object.entries(options)) args.push(`--${name}`, ...[value].flat().map(String));
   return DEATH_WRAP ? ['/usr/bin/setpriv', ['--pdeathsig', 'KILL', command.program, ...args]] : [command.program, args];

@@ -122,7 +122,7 @@ export function clientTracking(session: Session, args: Args, reply: ReplyWriter)
   if (problem !== null) return reply.error(problem);
   const { pushes, clients } = session.server;
   session.tracking = pushes.tracking.start(session, options);
-  if (options.redirect !== 0) pushes.log.wantRedirects(clients.workerOf(options.redirectRecord));
+  if (options.redirect !== 0) pushes.log.wantRedirects(clients.pin(options.redirectRecord));
   clients.setFlag(session.record, CLIENT_FLAG.tracking, true);
   clients.setFlag(session.record, CLIENT_FLAG.broadcast, options.broadcast);
   clients.setFlag(session.record, CLIENT_FLAG.brokenRedirect, false);

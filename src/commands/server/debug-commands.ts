@@ -68,6 +68,7 @@ export const DEBUG_COMMANDS: CommandSpec[] = [
       own('set-active-expire', debugSetActiveExpire),
       own('reload', (session) => debugReload(session, false)),
       own('loadaof', (session) => debugReload(session, true)),
+      own('shuffle-clients', (session) => session.server.control.ask(session, { kind: 'shuffle-clients' })),
       own('protocol', debugProtocol),
       own('replicate', debugReplicate),
       own('change-repl-id', debugChangeReplId),

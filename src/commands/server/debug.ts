@@ -150,6 +150,8 @@ export function debugHelp(_session: Session, _args: Args, reply: ReplyWriter): v
     '    End the process at once.',
     'SET-ACTIVE-EXPIRE (0|1)',
     '    Turn the periodic removal of expired keys on or off.',
+    'SHUFFLE-CLIENTS',
+    '    Move every connection to the next worker, as soon as it can move.',
     'SLEEP <seconds>',
     '    Stop the thread of this connection for a while.',
     'STRINGMATCH-LEN <pattern> <text>',

@@ -61,7 +61,7 @@ describe('client records', () => {
   });
 
   it('marks the largest connections until the others fit', () => {
-    const memory = createClientRecords(2, 4);
+    const memory = createClientRecords(2, 8);
     const workers = [new ClientRecords(memory, 0), new ClientRecords(memory, 1)];
     const records = [1, 2, 3, 4, 5].map((id) => {
       const own = workers[id % 2];
@@ -78,17 +78,16 @@ describe('client records', () => {
     expect(workers[1].evictLargest(0).map(({ id }) => id)).toEqual([2, 1]);
   });
 
-  it('refuses a connection when the table of its worker is full', () => {
-    const memory = createClientRecords(2, 2);
-    const first = new ClientRecords(memory, 0);
-    const second = new ClientRecords(memory, 1);
-    expect(first.open(opening(1))).toBe(0);
-    expect(first.open(opening(2))).toBe(1);
-    expect(first.open(opening(3))).toBe(-1);
-    expect(second.open(opening(4))).toBe(2);
-    expect([first.count(), first.countOf(0), first.countOf(1)]).toEqual([3, 2, 1]);
-    first.close(0);
-    expect(first.open(opening(5))).toBe(0);
+  it('has one pool for all workers, and a record follows its connection', () => {
+    const memory = createClientRecords(2, 3);
+    const [first, second] = [new ClientRecords(memory, 0), new ClientRecords(memory, 1)];
+    expect([first, first, second, second].map((records, i) => records.open(opening(i + 1)))).toEqual([0, 1, 2, -1]);
+    expect(first.pin(0)).toBe(0);
+    second.takeOver(0, 77);
+    expect([first.workerOf(0), first.isPinned(0), first.read(0)?.fd]).toEqual([1, true, 77]);
+    expect([first.count(), first.countOf(0), first.countOf(1)]).toEqual([3, 1, 2]);
+    second.close(0);
+    expect([first.open(opening(5)), first.isPinned(0), first.dynamicBytes()]).toEqual([0, false, 0]);
   });
 
   it('a kill meets the connection it was meant for and not the next one in its record', () => {
@@ -120,9 +119,9 @@ describe('client records', () => {
     const memory = createClientRecords(2, 2);
     const [one, other] = [new ClientRecords(memory, 0), new ClientRecords(memory, 1)];
     expect([one.nextId(), other.nextId()]).toEqual([1, 2]);
-    new BigInt64Array(memory.head).set([2n ** 31n - 1n], memory.head.byteLength / 8 - 1);
+    new BigInt64Array(memory.head).set([2n ** 31n - 1n], memory.head.byteLength / 8 - 4);
     expect([one.nextId(), other.nextId()]).toEqual([2 ** 31, 2 ** 31 + 1]);
-    new BigInt64Array(memory.head).set([2n ** 32n - 2n], memory.head.byteLength / 8 - 1);
+    new BigInt64Array(memory.head).set([2n ** 32n - 2n], memory.head.byteLength / 8 - 4);
     for (let i = 0; i < 3; i++) {
       const id = one.nextId();
       const record = one.open(opening(id));

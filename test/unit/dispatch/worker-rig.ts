@@ -343,7 +343,7 @@ export class WorkerRig {
     const rings = Array.from({ length: workers }, () =>
       Array.from({ length: workers }, () => createRingMemory(RING_BYTES)),
     );
-    this.clients = createClientRecords(workers, 16);
+    this.clients = createClientRecords(workers, workers * 16);
     this.pubsub = createPubsubMemory(workers, shards, 2 ** 20);
     this.workers = rings.map((_, worker) => new RigWorker(this, worker, rings, full));
     this.outside = new ShardAccess(this.shared, FIRST_WORKER + workers, FIRST_WORKER + workers);

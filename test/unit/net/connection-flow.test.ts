@@ -126,7 +126,9 @@ class World {
       clientRecords: this.records,
       clientMemory: new ClientMemory(this.records, () => {}),
       inputs: new InputBuffers(),
-      timing: { openSegment: () => this.steadyMs, closeSegment() {} },
+      timing: { openSegment: () => this.steadyMs, closeSegment: () => this.steadyMs },
+      loadMeter: { noteBatch() {} },
+      sendAway() {},
       readClock: () => this.nowMs,
       forget: () => {},
       logClosing: (_, before, after) => this.log.push(before + after),
@@ -140,7 +142,7 @@ class World {
       1,
     );
     this.session.record = this.records.open({ id: 1, addr: 'a', laddr: 'b', fd: 1, nowMs: this.nowMs });
-    this.connection = new Connection(this.socket as unknown as Socket, this.session, thread);
+    this.connection = new Connection(this.socket as unknown as Socket, this.session, thread, true);
   }
 
   private dispatch(args: Args, reply: ReplyWriter): number {

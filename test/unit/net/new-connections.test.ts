@@ -4,9 +4,11 @@ import type { Heartbeats } from '../../../native-free-shm/heartbeats.ts';
 import type { SettingsStore } from '../../../src/admin/settings-store.ts';
 import { systemClock } from '../../../src/env/clock.ts';
 import { NewConnections } from '../../../src/net/new-connections.ts';
+import { createShardOwners, ShardOwners } from '../../../src/shard/shard-owners.ts';
 import { FIRST_WORKER, PROCESS } from '../../../src/shard/shared-memory.ts';
 
-function setUp(workers: number, maxclients: number) {
+function setUp(workers: number, maxclients: number, serving = workers) {
+  const owners = new ShardOwners(createShardOwners(1, workers));
   const stuck = new Set<number>();
   const process = new Int32Array(PROCESS.finished + FIRST_WORKER + workers);
   const heartbeats = {
@@ -15,7 +17,14 @@ function setUp(workers: number, maxclients: number) {
   const settings = { flag: () => false, number: () => maxclients } as unknown as SettingsStore;
   const sent: (number | string)[] = [];
   const connections = new NewConnections({
-    ...{ settings, clock: systemClock, workers, access: { process, heartbeats }, counters: new Float64Array(8) },
+    ...{
+      settings,
+      clock: systemClock,
+      workers,
+      access: { process, heartbeats, owners },
+      counters: new Float64Array(8),
+    },
+    serving: () => serving,
     isOpen: () => true,
     send: (worker) => sent.push(worker),
     denyTls: (worker, _socket, text) => sent.push(worker, text),
@@ -55,4 +64,24 @@ test('a stuck worker gets none, unless all are stuck', () => {
   expect(connect(1)).toEqual([0]);
   stuck.delete(1);
   expect(connect(1)).toEqual([1]);
+});
+
+test('plain connections go to the serving workers, and to another one if those are stuck', () => {
+  const { connections, connect, stuck } = setUp(3, 10, 1);
+  connections.acceptAll();
+  expect(connect(2)).toEqual([0, 0]);
+  stuck.add(0);
+  expect(connect(2)).toEqual([1, 1]);
+});
+
+test('a connection that moves counts for its new worker, which is in service and not stuck', () => {
+  const { connections, connect, stuck } = setUp(2, 10);
+  connections.acceptAll();
+  connect(2);
+  expect(connections.pass(0, 1)).toBe(1);
+  expect(connect(2)).toEqual([0, 0]);
+  expect(connections.pass(0, 2)).toBe(0);
+  stuck.add(1);
+  expect(connections.pass(0, 1)).toBe(0);
+  expect(connections.open).toBe(4);
 });

@@ -1,0 +1,39 @@
+/** How many cores of the machine have nothing to do. */
+import { readFileSync } from 'node:fs';
+import { cpus } from 'node:os';
+
+/** Sums over all cores, in ms. */
+interface CpuTimes {
+  readonly idle: number;
+  readonly all: number;
+}
+
+/** /proc/stat counts in hundredths of a second. */
+const TICK_MS = 10;
+
+/** Work of low priority gives way, so it counts as idle. */
+function cpuTimes(): CpuTimes {
+  try {
+    // os.cpus() reads a file for each core, and leaves out the time in which a core waits for a disk
+    const [user, nice, system, idle, disk] = readFileSync('/proc/stat', 'latin1').split(/ +/, 6).slice(1).map(Number);
+    return { idle: (nice + idle + disk) * TICK_MS, all: (user + nice + system + idle + disk) * TICK_MS };
+  } catch {
+    const cores = cpus().map(({ times }) => times);
+    const idle = cores.reduce((sum, times) => sum + times.nice + times.idle, 0);
+    return { idle, all: cores.reduce((sum, times) => sum + times.user + times.sys, idle) };
+  }
+}
+
+/**
+ * Returns a function that gives the mean number of idle cores since its last call: 0 at the first one, Infinity if the system does not
+ * count them, as some sandboxes do not. Its argument is the steady time in ms.
+ */
+export function idleCoresMeter(): (steadyMs: number) => number {
+  let last: (CpuTimes & { steadyMs: number }) | null = null;
+  return (steadyMs) => {
+    const before = last;
+    last = { ...cpuTimes(), steadyMs };
+    if (before === null) return 0;
+    return last.all > before.all ? (last.idle - before.idle) / (steadyMs - before.steadyMs) : Number.POSITIVE_INFINITY;
+  };
+}

@@ -1,0 +1,47 @@
+/**
+ * How many workers serve connections. A worker with few ready sockets sleeps and wakes for each command, which costs more than the command.
+ * So connections stay together until their workers are busy.
+ *
+ * The number grows quickly and as far as there are cores, because a saturated worker does not show how much load waits. It falls slowly.
+ */
+
+/** The mean busy share of the serving workers above which more of them serve. */
+const BUSY = 0.8;
+/** The busy share that each of fewer workers may get. The distance from BUSY keeps the number steady. */
+const RELAXED = 0.6;
+/** Another worker needs this much of a core, and keeps serving with this much. */
+const CORE_TO_JOIN = 0.6;
+const CORE_TO_STAY = 0.4;
+const ROUNDS_TO_GROW = 2;
+const ROUNDS_TO_SHRINK = 10;
+
+export interface Demand {
+  /** Sum of the busy shares of all workers. */
+  readonly busy: number;
+  /** Cores that the workers can use without taking them from their own clients; may be Infinity. */
+  readonly cores: number;
+}
+
+export class ServingWorkers {
+  count = 1;
+  /** The counts that the last rounds have asked for, oldest first. */
+  private wishes: number[] = [];
+
+  /** Called once a round. `most`: the workers in service. */
+  update(demand: Demand, most: number): void {
+    this.count = Math.min(this.count, most);
+    const wishes = [...this.wishes, Math.min(this.wish(demand), most)].slice(-ROUNDS_TO_SHRINK);
+    const more = wishes.length >= ROUNDS_TO_GROW ? Math.min(...wishes.slice(-ROUNDS_TO_GROW)) : 0;
+    const fewer = wishes.length === ROUNDS_TO_SHRINK ? Math.max(...wishes) : most;
+    const count = more > this.count ? more : Math.min(fewer, this.count);
+    this.wishes = count === this.count ? wishes : [];
+    this.count = count;
+  }
+
+  private wish({ busy, cores }: Demand): number {
+    const { count } = this;
+    const room = Math.floor(cores + 1 - CORE_TO_JOIN);
+    if (busy >= count * BUSY && room > count) return room;
+    return Math.max(1, Math.min(count, Math.ceil(busy / RELAXED), Math.floor(cores + 1 - CORE_TO_STAY)));
+  }
+}
