@@ -16,7 +16,9 @@ import { REDIS_VERSION, SKEIN_VERSION } from './version.ts';
 
 const SECONDS_PER_DAY = 86_400;
 
-type Section = (source: InfoSource, fields: InfoFields, commands: readonly InfoCommand[]) => void;
+/** By shard: does the client's node count its keys (cluster-ports)? Null: the client has connected to no node's port. */
+type Counted = readonly boolean[] | null;
+type Section = (source: InfoSource, fields: InfoFields, commands: readonly InfoCommand[], counted: Counted) => void;
 
 function sum<T>(items: readonly T[], of: (item: T) => number): number {
   let total = 0;
@@ -41,12 +43,12 @@ function overheadBytes({ spaces }: InfoSource): number {
   return bytes;
 }
 
-function server(source: InfoSource, fields: InfoFields): void {
+function server(source: InfoSource, fields: InfoFields, _commands: unknown, counted: Counted): void {
   const uptime = Math.floor((source.nowMs() - source.startedMs) / 1000);
   const hz = source.settings.number('hz');
   fields.add('redis_version', REDIS_VERSION);
   fields.add('skein_version', SKEIN_VERSION);
-  fields.add('redis_mode', 'standalone');
+  fields.add('redis_mode', counted === null ? 'standalone' : 'cluster');
   fields.add('os', `${os.type()} ${os.release()} ${os.machine()}`);
   fields.add('arch_bits', 64);
   fields.add('node_version', process.versions.node);
@@ -363,15 +365,16 @@ function errorstats(source: InfoSource, fields: InfoFields): void {
   for (const { code, count } of source.errorStats.figures()) fields.add(`errorstat_${code}`, `count=${count}`);
 }
 
-function cluster(_source: InfoSource, fields: InfoFields): void {
-  fields.add('cluster_enabled', 0);
+function cluster(source: InfoSource, fields: InfoFields): void {
+  fields.add('cluster_enabled', source.settings.number('cluster-ports'));
 }
 
-function keyspace(source: InfoSource, fields: InfoFields): void {
+function keyspace(source: InfoSource, fields: InfoFields, _commands: unknown, counted: Counted): void {
+  const spaces = source.spaces.filter((_, shard) => counted === null || counted[shard]);
   for (let db = 0; db < source.databases; db++) {
-    const keys = sum(source.spaces, (space) => space.count(db));
-    const expires = sum(source.spaces, (space) => space.deadlines.count(db));
-    const subexpiry = sum(source.spaces, (space) => space.fieldDeadlines.count(db));
+    const keys = sum(spaces, (space) => space.count(db));
+    const expires = sum(spaces, (space) => space.deadlines.count(db));
+    const subexpiry = sum(spaces, (space) => space.fieldDeadlines.count(db));
     const line = `keys=${keys},expires=${expires},avg_ttl=${source.averageTtl(db)},subexpiry=${subexpiry}`;
     if (keys > 0) fields.add(`db${db}`, line);
   }
@@ -409,14 +412,19 @@ const SECTIONS: readonly { name: string; title: string; write: Section; isDefaul
 ];
 
 /** `names`: sections in lower case, or 'default', 'all', 'everything'. Empty: the default sections. */
-export function infoText(source: InfoSource, names: readonly string[], commands: readonly InfoCommand[]): string {
+export function infoText(
+  source: InfoSource,
+  names: readonly string[],
+  commands: readonly InfoCommand[],
+  counted: Counted = null,
+): string {
   const all = names.includes('all') || names.includes('everything');
   const usual = names.length === 0 || names.includes('default');
   const parts: string[] = [];
   for (const { name, title, write, isDefault } of SECTIONS) {
     if (!all && !(usual && isDefault) && !names.includes(name)) continue;
     const fields = new InfoFields();
-    write(source, fields, commands);
+    write(source, fields, commands, counted);
     parts.push(`# ${title}\r\n${fields.text}`);
   }
   return parts.join('\r\n');

@@ -1,5 +1,5 @@
 /** Settings that Redis does not have. */
-import { choice, custom, integer, size } from './setting.ts';
+import { choice, custom, integer, size, yesNo } from './setting.ts';
 import { ShardPoliciesCodec } from './settings-codec-lists.ts';
 import { DurabilityRulesCodec, MemoryRulesCodec } from './settings-codec-rules.ts';
 
@@ -26,6 +26,12 @@ export const OWN_SETTINGS = [
     'slot',
     'Which worker serves a connection. slot = only as many workers serve as the load needs, and open connections move to idle workers and to the owner of their keys. even = a new connection goes to the worker with the fewest, and stays there.',
     { implemented: true },
+  ),
+  yesNo(
+    'cluster-ports',
+    'no',
+    'Worker n also listens on port + 1 + n and tls-port + 1 + n. Cluster clients see the workers as nodes, and send each key to its own worker.',
+    { atStart: true, implemented: true },
   ),
   custom('shard-appendfsync', new ShardPoliciesCodec(), '', 'Shards with their own appendfsync policy.', {
     implemented: true,

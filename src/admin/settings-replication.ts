@@ -11,6 +11,9 @@ function checkNodeName(value: string): string | null {
   return /^[A-Za-z0-9./_-]{0,127}$/.test(value) ? null : 'Announced human node name contained invalid character';
 }
 
+/** The acceptor publishes the addresses of the nodes when it has looked at its sockets. */
+const ANNOUNCED = { implemented: true, opensSockets: true };
+
 export const REPLICATION_SETTINGS = [
   custom('replicaof', new MasterCodec(), 'no one', 'Host and port of the master to replicate.', {
     alias: 'slaveof',
@@ -140,16 +143,32 @@ export const REPLICATION_SETTINGS = [
   size('cluster-link-sendbuf-limit', '0', 0, ULONG_MAX, 'Limit for unsent data on a link of the bus. 0 = no limit.', {
     unsigned: true,
   }),
-  text('cluster-announce-ip', '', 'Address that the node reports to the cluster.'),
-  text('cluster-announce-hostname', '', 'Host name that the node reports to the cluster.', { check: checkHostname }),
+  text(
+    'cluster-announce-ip',
+    '',
+    'Address that CLUSTER names for the nodes. Not set = the one to which the client has connected.',
+    ANNOUNCED,
+  ),
+  text('cluster-announce-hostname', '', 'Host name that CLUSTER names for the nodes.', {
+    ...ANNOUNCED,
+    check: checkHostname,
+  }),
   text('cluster-announce-human-nodename', '', 'Name of the node in logs.', { check: checkNodeName }),
-  integer('cluster-announce-port', 0, 0, 65535, 'Port that the node reports to the cluster. 0 = its real port.'),
-  integer('cluster-announce-tls-port', 0, 0, 65535, 'TLS port that the node reports. 0 = its real port.'),
+  integer(
+    'cluster-announce-port',
+    0,
+    0,
+    65535,
+    'The port by which clients reach `port`. CLUSTER names the ports after it. 0 = the real port.',
+    ANNOUNCED,
+  ),
+  integer('cluster-announce-tls-port', 0, 0, 65535, 'As cluster-announce-port, for tls-port.', ANNOUNCED),
   integer('cluster-announce-bus-port', 0, 0, 65535, 'Port of the bus that the node reports. 0 = its real port.'),
   choice(
     'cluster-preferred-endpoint-type',
     ['ip', 'hostname', 'unknown-endpoint'],
     'ip',
-    'How redirects to other nodes name them.',
+    'How CLUSTER SLOTS and SHARDS name the nodes.',
+    { implemented: true },
   ),
 ] as const;

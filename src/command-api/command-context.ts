@@ -162,6 +162,11 @@ export class CommandContext {
     return this.replaysRecords || this.obeysMaster;
   }
 
+  /** For commands with `runsOnClientThread`: the client has connected to the port of a node (cluster-ports). */
+  get isAtNode(): boolean {
+    return this.session !== null && this.session.nodePort >= 0;
+  }
+
   /** A random unsigned 32-bit integer. */
   readonly random32 = (): number => this.random();
 

@@ -4,6 +4,7 @@ import { RUNS } from '../scripting/script-store.ts';
 
 export const ERR = {
   WRONGTYPE: 'WRONGTYPE Operation against a key holding the wrong kind of value',
+  NO_CLUSTER: 'ERR This instance has cluster support disabled',
   NO_SHUTDOWN: 'ERR No shutdown in progress.',
   SYNTAX: 'ERR syntax error',
   NOT_INTEGER: 'ERR value is not an integer or out of range',

@@ -18,6 +18,8 @@ export class ScanRequest {
   cursor = 0;
   count = DEFAULT_COUNT;
   readonly pattern = new GlobPattern();
+  /** Index of the argument with the pattern; 0: none. */
+  patternAt = 0;
   /** Index of the argument with the type's name; 0: none. */
   type = 0;
   /** The reply leaves out values or scores. */
@@ -54,6 +56,7 @@ export class ScanRequest {
     this.count = DEFAULT_COUNT;
     this.pattern.isAll = true;
     this.type = 0;
+    this.patternAt = 0;
     this.namesOnly = false;
     for (let i = this.cursorAt + 1; i < args.count; i++) {
       const word = NAMES_ONLY_WORDS.find((one) => args.equalsIgnoreCase(i, one));
@@ -76,6 +79,7 @@ export class ScanRequest {
       if (Number.isNaN(this.count)) return ERR.NOT_INTEGER;
       if (this.count < 1) return ERR.SYNTAX;
     } else if (args.equalsIgnoreCase(i, 'match')) {
+      this.patternAt = i + 1;
       this.pattern.set(args.buf, args.starts[i + 1], args.ends[i + 1]);
     } else if (this.cursorAt === 1 && args.equalsIgnoreCase(i, 'type')) {
       this.type = i + 1;

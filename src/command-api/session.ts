@@ -12,6 +12,7 @@ import type { InfoSource } from '../admin/info-source.ts';
 import type { LatencyEvents } from '../admin/latency-events.ts';
 import type { ShardLoads } from '../admin/shard-loads.ts';
 import type { SlowLog } from '../admin/slow-log.ts';
+import { NO_SHARE, type NodeShare, type TopologyTable } from '../cluster/topology.ts';
 import type { Journal } from '../journal/journal.ts';
 import type { Keyspace } from '../keyspace/keyspace.ts';
 import type { PushHub } from '../pubsub/push-hub.ts';
@@ -55,6 +56,7 @@ export interface ServerContext extends InfoSource {
   readonly pushes: PushHub;
   readonly cleanup: DeferredCleanup;
   readonly replication: StreamLog;
+  readonly topology: TopologyTable;
   /** Sends replicas a command without keys: `name`, and the arguments from `first` on. In EXEC and scripts it is part of their transaction. */
   propagate(session: Session, name: string, args: Args, first: number): void;
   /** Number of this thread. */
@@ -103,6 +105,7 @@ export class Session implements Listener {
   addr = '';
   laddr = '';
   isUnixSocket = false;
+  isTls = false;
   /** The worker to whose own port the client has connected (cluster-ports), and at which it stays. -1: another port. */
   nodePort = -1;
   createdMs = 0;
@@ -149,6 +152,11 @@ export class Session implements Listener {
     this.id = id;
     this.user = server.users.default;
     this.authenticated = server.users.isOpen;
+  }
+
+  /** The shards that its node reports. Null: it has connected to no node's port, and sees all. */
+  get share(): NodeShare | null {
+    return this.nodePort < 0 ? null : (this.server.topology.read()!.shares[this.nodePort] ?? NO_SHARE);
   }
 
   /** CLIENT TRACKING: keys that the next command reads must be remembered. */

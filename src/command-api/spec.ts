@@ -169,7 +169,7 @@ export interface CommandSpec {
   isReady?: (ctx: CommandContext, args: Args) => boolean;
   /** For blocked clients: running the command again needs the shards of all its keys, not only that of the changed key. */
   needsAllKeys?: true;
-  /** Is never forwarded to another thread, because it also changes the client (CommandContext.session). */
+  /** Is never forwarded to another thread, because it reads or changes the client (CommandContext.session). */
   runsOnClientThread?: true;
   /** Runs a script (EVAL, FCALL): the dispatcher runs it as an operation of several commands. */
   runsScript?: true;

@@ -3,6 +3,7 @@
 import { CommandTable } from '../command-api/command.ts';
 import { BITMAP_COMMANDS } from './bitmaps/bitmap-commands.ts';
 import { BLOCKING_COMMANDS } from './blocking/blocking-commands.ts';
+import { CLUSTER_COMMANDS } from './cluster/cluster-commands.ts';
 import { ACL_COMMANDS } from './connection/acl-commands.ts';
 import { CONNECTION_COMMANDS } from './connection/connection-commands.ts';
 import { TRANSACTION_COMMANDS } from './connection/transaction-commands.ts';
@@ -16,7 +17,6 @@ import { HYPER_LOG_LOG_COMMANDS } from './hyperloglogs/hyper-log-log-commands.ts
 import { LIST_COMMANDS } from './lists/list-commands.ts';
 import { PUBSUB_COMMANDS } from './pubsub/pubsub-commands.ts';
 import { SCRIPT_COMMANDS } from './scripting/script-commands.ts';
-import { CLUSTER_COMMANDS } from './server/cluster-commands.ts';
 import { DEBUG_COMMANDS } from './server/debug-commands.ts';
 import { FEED_COMMANDS } from './server/feed-commands.ts';
 import { LATENCY_COMMANDS } from './server/latency-commands.ts';

@@ -10,6 +10,8 @@ export interface ServerSettings {
   'cross-shard'?: 'auto' | 'ring';
   /** Which worker serves a connection. slot = only as many workers serve as the load needs, and open connections move to idle workers and to the owner of their keys. even = a new connection goes to the worker with the fewest, and stays there. Default: slot. */
   'connection-routing'?: 'slot' | 'even';
+  /** Worker n also listens on port + 1 + n and tls-port + 1 + n. Cluster clients see the workers as nodes, and send each key to its own worker. Default: no. */
+  'cluster-ports'?: boolean | 'yes' | 'no';
   /** Shards with their own appendfsync policy. Default: none. */
   'shard-appendfsync'?: string | readonly string[];
   /** Durability of some keys: a pattern (as in KEYS) or db:<number>, then none (not in the append-only file), everysec or always. The first match decides. Can be given several times. Default: none. */
@@ -272,4 +274,14 @@ export interface ServerSettings {
   'repl-diskless-load'?: 'disabled' | 'on-empty-db' | 'swapdb';
   /** If a command of the master or of an append-only file from Redis fails: ignore = log it, panic = end the server. Default: ignore. */
   'propagation-error-behavior'?: 'ignore' | 'panic' | 'panic-on-replicas';
+  /** Address that CLUSTER names for the nodes. Not set = the one to which the client has connected. Default: none. */
+  'cluster-announce-ip'?: string;
+  /** Host name that CLUSTER names for the nodes. Default: none. */
+  'cluster-announce-hostname'?: string;
+  /** The port by which clients reach `port`. CLUSTER names the ports after it. 0 = the real port. Default: 0. */
+  'cluster-announce-port'?: number;
+  /** As cluster-announce-port, for tls-port. Default: 0. */
+  'cluster-announce-tls-port'?: number;
+  /** How CLUSTER SLOTS and SHARDS name the nodes. Default: ip. */
+  'cluster-preferred-endpoint-type'?: 'ip' | 'hostname' | 'unknown-endpoint';
 }

@@ -57,6 +57,8 @@ export interface ThreadStart {
   scripts: ScriptStoreMemory;
   /** See net/tls-store.ts. */
   tls: SharedArrayBuffer;
+  /** See cluster/topology.ts. */
+  topology: SharedArrayBuffer;
   /** See admin/save-state.ts. */
   saves: SharedArrayBuffer;
   replication: ReplicationMemory;
@@ -99,7 +101,8 @@ export type PortKind = 'tcp' | 'tls' | 'http';
 
 /** Acceptor to worker. */
 export type ToWorker =
-  | { kind: 'client'; socket: Socket; port: PortKind }
+  /** `nodePort`: see Session. */
+  | { kind: 'client'; socket: Socket; port: PortKind; nodePort: number }
   /** Protected mode: tell the client why it is disconnected, after its TLS handshake. */
   | { kind: 'deny-tls'; socket: Socket; reply: string }
   | { kind: 'listen-unix'; path: string; mode: number }

@@ -37,6 +37,7 @@ import { RunningScripts } from '../threads/running-scripts.ts';
 import { Supervisor, type WorkerLink } from '../threads/supervisor.ts';
 import { acceptorHandlers } from './acceptor-messages.ts';
 import { acceptorTasks } from './acceptor-tasks.ts';
+import { ClusterPorts } from './cluster-ports.ts';
 import { commandsNamedBy } from './command-names.ts';
 import { JournalThreads } from './journal-threads.ts';
 import { LatchHoldReport } from './latch-hold-report.ts';
@@ -176,6 +177,7 @@ export class Acceptor {
     });
     this.prefaulter = new MemoryPrefaulter(shared, access, host);
     this.latchHolds = new LatchHoldReport(host, access, shared, (text) => log.line('warning', text));
+    const clusterPorts = settings.flag('cluster-ports') ? new ClusterPorts(settings, access, memory.topology) : null;
     this.newConnections = new NewConnections({
       ...{ settings, clock: host.clock, access, workers, counters: counters.own(workers) },
       serving: () => this.router.serving,
@@ -183,7 +185,8 @@ export class Acceptor {
         users.sync();
         return users.isOpen;
       },
-      send: (worker, socket, port) => supervisor.send(worker, { kind: 'client', socket, port }),
+      send: (worker, socket, port, nodePort) => supervisor.send(worker, { kind: 'client', socket, port, nodePort }),
+      workerOfNode: (node) => clusterPorts!.workerOf(node),
       denyTls: (worker, socket, reply) => supervisor.send(worker, { kind: 'deny-tls', socket, reply }),
     });
     this.router = new ConnectionRouter({
@@ -194,8 +197,8 @@ export class Acceptor {
       send: (worker, message) => supervisor.send(worker, message),
     });
     this.listeners = new TcpListeners({
-      ...{ settings, tls: new TlsStore(memory.tls) },
-      accept: host.guard((socket, port) => this.newConnections.accept(socket, port), undefined),
+      ...{ settings, tls: new TlsStore(memory.tls), clusterPorts },
+      accept: host.guard((socket, port, nodePort) => this.newConnections.accept(socket, port, nodePort), undefined),
       warn: (text) => log.line('warning', text),
     });
     this.replicaWatch = new ReplicaWatch(settings, access, this.stream);
@@ -290,6 +293,8 @@ export class Acceptor {
   }
 
   private async listen(): Promise<void> {
+    if (this.settings.flag('cluster-ports') && mainPort(this.settings) === 0)
+      this.startup.fatal('The setting cluster-ports needs port or tls-port');
     const failure = await this.listeners.follow();
     if (failure === null) return;
     this.startup.fatalPort(`${failure.fatal}${failure.setting === 'port' ? ' Choose another port with --port.' : ''}`);

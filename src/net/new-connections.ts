@@ -28,7 +28,9 @@ export interface NewConnectionsParts {
   serving: () => number;
   /** The acceptor's own. */
   counters: Float64Array;
-  send: (worker: number, socket: net.Socket, port: PortKind) => void;
+  send: (worker: number, socket: net.Socket, port: PortKind, nodePort: number) => void;
+  /** The worker that serves the port of a node (cluster-ports). */
+  workerOfNode: (node: number) => number;
   /** Has a worker make the TLS handshake, send the text and disconnect. */
   denyTls: (worker: number, socket: net.Socket, text: string) => void;
 }
@@ -39,7 +41,7 @@ export class NewConnections {
   private readonly handed: Float64Array;
   private accepting = false;
   /** Connections that arrived before `acceptAll`. */
-  private readonly early: [net.Socket, PortKind][] = [];
+  private readonly early: [socket: net.Socket, port: PortKind, nodePort: number][] = [];
 
   constructor(parts: NewConnectionsParts) {
     this.parts = parts;
@@ -53,7 +55,7 @@ export class NewConnections {
   /** Serves clients from now on. */
   acceptAll(): void {
     this.accepting = true;
-    for (const [socket, port] of this.early.splice(0)) this.accept(socket, port);
+    for (const early of this.early.splice(0)) this.accept(...early);
   }
 
   /** For a server that ends before it serves clients. */
@@ -61,15 +63,15 @@ export class NewConnections {
     for (const [socket] of this.early.splice(0)) socket.destroy();
   }
 
-  accept(socket: net.Socket, port: PortKind): void {
+  accept(socket: net.Socket, port: PortKind, nodePort = -1): void {
     const { settings, send, isOpen } = this.parts;
-    if (!this.accepting) this.early.push([socket, port]);
+    if (!this.accepting) this.early.push([socket, port, nodePort]);
     else if (settings.flag('protected-mode') && isOpen() && !isLoopback(socket)) this.refuse(socket, port, DENIED);
     else if (this.open >= settings.number('maxclients')) this.refuse(socket, port, TOO_MANY);
     else if (!socket.destroyed) {
-      const worker = this.choose(port);
+      const worker = nodePort < 0 ? this.choose(port) : this.parts.workerOfNode(nodePort);
       this.handed[worker]++;
-      send(worker, socket, port);
+      send(worker, socket, port, nodePort);
     }
   }
 

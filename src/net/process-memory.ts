@@ -16,6 +16,7 @@ import { createServerSamples } from '../admin/server-samples.ts';
 import type { SettingsMemory, SettingsStore } from '../admin/settings-store.ts';
 import { createShardLoads } from '../admin/shard-loads.ts';
 import { createSlowLog } from '../admin/slow-log.ts';
+import { createTopologyMemory } from '../cluster/topology.ts';
 import { random32, randomHex } from '../env/random.ts';
 import { createJournalMemory } from '../journal/journal-memory.ts';
 import type { ThreadStart } from '../messages/thread-messages.ts';
@@ -69,6 +70,7 @@ export function createProcessMemory(
     pubsub: createPubsubMemory(workers, shards),
     scripts: createScriptStore(),
     tls: TlsStore.create(),
+    topology: createTopologyMemory(),
     saves: createSaveState(startedMs),
     replication: createReplicationMemory(workers, randomHex(20), mostShardBytes),
     rings: Array.from({ length: workers }, (_, from) =>

@@ -1,9 +1,13 @@
-/** The TCP sockets on which the acceptor listens: for Redis clients, with TLS, for HTTP. They follow the settings in KINDS. */
+/**
+ * The TCP sockets on which the acceptor listens: for Redis clients, with TLS, for HTTP. They follow the settings in KINDS.
+ * With `cluster-ports`, the ports of the nodes open and close together with `port` and `tls-port`.
+ */
 import type net from 'node:net';
 import type { SettingValue } from '../admin/settings-codec.ts';
 import type { SettingsStore } from '../admin/settings-store.ts';
 import type { SettingName } from '../admin/settings-table.ts';
 import type { PortKind } from '../messages/thread-messages.ts';
+import { type ClusterPorts, portOfNode } from './cluster-ports.ts';
 import { listenTcp } from './listener.ts';
 import { TLS_REFUSED, type TlsStore, updateTls } from './tls-store.ts';
 
@@ -12,6 +16,9 @@ const KINDS = [
   { name: 'tls', setting: 'tls-port', bindSetting: 'bind' },
   { name: 'http', setting: 'http-port', bindSetting: 'http-bind' },
 ] as const;
+
+/** The ports behind a free port may be taken. */
+const FREE_PORT_ATTEMPTS = 20;
 
 interface Place {
   /** 0: none. */
@@ -36,23 +43,28 @@ export interface ListenFailure {
 export interface TcpListenersParts {
   settings: SettingsStore;
   tls: TlsStore;
-  accept: (socket: net.Socket, port: PortKind) => void;
+  /** Null: the setting is off. */
+  clusterPorts: ClusterPorts | null;
+  accept: (socket: net.Socket, port: PortKind, nodePort: number) => void;
   warn: (text: string) => void;
 }
 
 export class TcpListeners {
   private readonly parts: TcpListenersParts;
   private readonly open: Listening[] = KINDS.map(() => ({ place: { port: 0, bind: '' }, servers: [] }));
+  /** Nodes that have ports. The number never falls (rule "every map stays correct"). */
+  private nodes: number;
   /** Changes run one after the other. */
   private last: Promise<unknown> = Promise.resolve();
 
   constructor(parts: TcpListenersParts) {
     this.parts = parts;
+    this.nodes = parts.clusterPorts?.wanted ?? 0;
   }
 
   /**
    * Opens and closes sockets as the settings want it. If a socket cannot be opened, the settings and the sockets become what they were
-   * before. Returns null, or why.
+   * before. Returns null, or why. Call it also when workers or the owners of shards have changed.
    */
   follow(): Promise<ListenFailure | null> {
     const result = this.last.then(() => this.followNow());
@@ -63,10 +75,20 @@ export class TcpListeners {
   /** Listens on a free port, which becomes the setting `port`. Call it before `follow`. */
   async openFreePort(): Promise<void> {
     const bind = this.parts.settings.text('bind');
-    const servers = await this.listen({ port: 0, bind }, 'tcp');
+    const servers = await this.listenOnFreePort(bind);
     const { port } = servers[0].address() as net.AddressInfo;
     this.open[0] = { place: { port, bind }, servers };
     this.parts.settings.change(() => new Map([['port', port]]));
+  }
+
+  private async listenOnFreePort(bind: string): Promise<net.Server[]> {
+    for (let attempt = 1; ; attempt++) {
+      try {
+        return await this.listenWithNodes({ port: 0, bind }, 'tcp');
+      } catch (error) {
+        if (this.nodes === 0 || attempt === FREE_PORT_ATTEMPTS) throw error;
+      }
+    }
   }
 
   close(): void {
@@ -81,7 +103,10 @@ export class TcpListeners {
       bind: settings.text(bindSetting),
     }));
     const failure = await this.move(wanted);
-    if (failure === null) return null;
+    if (failure === null) {
+      await this.followWorkers();
+      return null;
+    }
     const old = new Map<SettingName, SettingValue>();
     for (const [i, { port, bind }] of before.entries()) {
       old.set(KINDS[i].setting, port);
@@ -93,16 +118,48 @@ export class TcpListeners {
     return failure;
   }
 
+  /** Opens the ports of new workers, then publishes the topology. */
+  private async followWorkers(): Promise<void> {
+    const { clusterPorts } = this.parts;
+    if (clusterPorts === null) return;
+    while (this.nodes < clusterPorts.wanted && (await this.openNode(this.nodes))) this.nodes++;
+    const [tcp, tls] = this.open;
+    clusterPorts.publish(this.nodes, tcp.place.port, tls.place.port);
+  }
+
+  /** Opens all ports of a node, or none. */
+  private async openNode(node: number): Promise<boolean> {
+    const lengths = this.open.map(({ servers }) => servers.length);
+    try {
+      for (const [i, { place, servers }] of this.open.entries())
+        if (place.port !== 0 && this.hasNodes(KINDS[i].name))
+          servers.push(...(await this.listen(place, KINDS[i].name, node)));
+      return true;
+    } catch (error) {
+      for (const [i, { servers }] of this.open.entries())
+        for (const server of servers.splice(lengths[i])) server.close();
+      this.parts.warn(
+        `Worker ${node} gets no port of its own, other nodes keep its slots: ${(error as Error).message}`,
+      );
+      return false;
+    }
+  }
+
+  private hasNodes(kind: PortKind): boolean {
+    return this.nodes > 0 && kind !== 'http';
+  }
+
   private async move(places: readonly Place[]): Promise<ListenFailure | null> {
     for (const [i, place] of places.entries()) {
       const { port, bind } = this.open[i].place;
       if (port === place.port && (bind === place.bind || port === 0)) continue;
       const reason = await this.replace(i, place);
       if (reason === null) continue;
+      const others = this.hasNodes(KINDS[i].name) ? ` or the ${this.nodes} ports after it (cluster-ports)` : '';
       const fatal =
         reason === TLS_REFUSED
           ? 'Failed to configure TLS. Check logs for more info.'
-          : `Failed listening on port ${place.port} (${KINDS[i].name}), aborting.`;
+          : `Failed listening on port ${place.port} (${KINDS[i].name})${others}, aborting.`;
       return { setting: port === place.port ? KINDS[i].bindSetting : KINDS[i].setting, reason, fatal };
     }
     return null;
@@ -119,10 +176,10 @@ export class TcpListeners {
       return TLS_REFUSED;
     }
     const isSamePort = old.place.port === place.port;
-    // the addresses may overlap
-    if (isSamePort) this.shut(old);
+    // the addresses may overlap, and so may the ports of the nodes
+    if (isSamePort || Math.abs(old.place.port - place.port) <= this.nodes) this.shut(old);
     try {
-      const servers = place.port === 0 ? [] : await this.listen(place, KINDS[kind].name);
+      const servers = place.port === 0 ? [] : await this.listenWithNodes(place, KINDS[kind].name);
       this.shut(old);
       this.open[kind] = { place, servers };
       return null;
@@ -139,14 +196,30 @@ export class TcpListeners {
     listening.place = { port: 0, bind: '' };
   }
 
-  private listen({ port, bind }: Place, kind: PortKind): Promise<net.Server[]> {
+  /** Opens a main port and those of its nodes, or none. */
+  private async listenWithNodes(place: Place, kind: PortKind): Promise<net.Server[]> {
+    const servers = await this.listen(place, kind, -1);
+    if (!this.hasNodes(kind) || servers.length === 0) return servers;
+    const { port } = servers[0].address() as net.AddressInfo;
+    try {
+      for (let node = 0; node < this.nodes; node++)
+        servers.push(...(await this.listen({ ...place, port }, kind, node)));
+      return servers;
+    } catch (error) {
+      for (const server of servers) server.close();
+      throw error;
+    }
+  }
+
+  /** `node` -1: the main port itself. */
+  private listen({ port, bind }: Place, kind: PortKind, node: number): Promise<net.Server[]> {
     const { settings, accept, warn } = this.parts;
     const options = {
       bind: bind.split(' ').filter(Boolean),
-      port,
+      port: node < 0 ? port : portOfNode(port, node),
       backlog: settings.number('tcp-backlog'),
       keepAliveSeconds: settings.number('tcp-keepalive'),
     };
-    return listenTcp(options, (socket) => accept(socket, kind), warn);
+    return listenTcp(options, (socket) => accept(socket, kind, node), warn);
   }
 }

@@ -2,21 +2,14 @@
  * What all threads use for TLS, in shared memory: the thread that configures TLS has read the files, and the others take the same bytes.
  * The keys of session tickets are among them, so a client can resume its session on any worker. Each change has new keys, because a
  * session also stands for the certificate of its client, which the new settings may refuse.
- *
- *   Int32   [0] lock    [1] version, 0: TLS is not configured    [2] length of the text
- *   bytes   the material as JSON, from byte TEXT_AT on
  */
 
 import { randomBytes } from 'node:crypto';
-import { bufferOf, sparseBytes, wordsOf } from '../../native-free-shm/shared-bytes.ts';
-import { underWordLock } from '../../native-free-shm/word-lock.ts';
+import { sparseBytes } from '../../native-free-shm/shared-bytes.ts';
+import { SharedJson } from '../../native-free-shm/shared-json.ts';
 import type { SettingsStore } from '../admin/settings-store.ts';
 import { readTlsMaterial, type TlsMaterial, TlsSettingsError } from './tls-material.ts';
 
-const LOCK = 0;
-const VERSION = 1;
-const LENGTH = 2;
-const TEXT_AT = 64;
 /** The list of all public authorities has 250 KB. */
 const BYTES = 4 << 20;
 const TICKET_KEY_BYTES = 48;
@@ -27,41 +20,30 @@ export interface SharedTls extends TlsMaterial {
 }
 
 export class TlsStore {
-  private readonly words: Int32Array;
-  private readonly bytes: Buffer;
+  private readonly shared: SharedJson<SharedTls>;
 
   static create(): SharedArrayBuffer {
     return sparseBytes(BYTES);
   }
 
   constructor(memory: SharedArrayBuffer) {
-    this.words = wordsOf(memory);
-    this.bytes = bufferOf(memory);
+    this.shared = new SharedJson(memory);
   }
 
   /** Changes with each configuration. 0: TLS is not configured. */
   get version(): number {
-    return Atomics.load(this.words, VERSION);
+    return this.shared.version;
   }
 
   /** New connections use this material from now on. */
   put(material: TlsMaterial): void {
     const shared: SharedTls = { ...material, ticketKeys: randomBytes(TICKET_KEY_BYTES).toString('base64') };
-    const text = Buffer.from(JSON.stringify(shared));
-    if (TEXT_AT + text.length > BYTES)
+    if (!this.shared.write(shared))
       throw new TlsSettingsError('The certificates of the authorities are too long together');
-    underWordLock(this.words, LOCK, () => {
-      text.copy(this.bytes, TEXT_AT);
-      this.words[LENGTH] = text.length;
-      Atomics.add(this.words, VERSION, 1);
-    });
   }
 
   read(): SharedTls {
-    const text = underWordLock(this.words, LOCK, () =>
-      this.bytes.toString('utf8', TEXT_AT, TEXT_AT + this.words[LENGTH]),
-    );
-    return JSON.parse(text) as SharedTls;
+    return this.shared.read()!;
   }
 }
 

@@ -49,8 +49,8 @@ export class WorkerClients {
     this.records = parts.server.clients;
   }
 
-  /** Takes over a new socket. `unixPath`: the path of a Unix socket, '' for TCP. */
-  adopt(socket: Socket, unixPath: string): void {
+  /** Takes over a new socket. `unixPath`: the path of a Unix socket, '' for TCP. `nodePort`: see Session. */
+  adopt(socket: Socket, unixPath: string, nodePort = -1): void {
     const { server, thread, readBuffer, finished } = this.parts;
     const isUnixSocket = unixPath !== '';
     // the acceptor has checked TCP connections
@@ -62,6 +62,8 @@ export class WorkerClients {
       if (!isUnixSocket) finished();
       return;
     }
+    session.nodePort = nodePort;
+    session.isTls = 'encrypted' in socket;
     adoptSocket(thread.host, socket, readBuffer, (adopted) => this.connect(adopted, session));
   }
 
@@ -110,9 +112,9 @@ export class WorkerClients {
   }
 
   /** As `adopt`, for a new TCP connection that has to make a TLS handshake first. */
-  beginTls(socket: Socket): void {
+  beginTls(socket: Socket, nodePort: number): void {
     const { handshakes, finished } = this.parts;
-    handshakes.begin(socket, { onSecure: (secure) => this.adopt(secure, ''), onFailure: finished });
+    handshakes.begin(socket, { onSecure: (secure) => this.adopt(secure, '', nodePort), onFailure: finished });
   }
 
   /** Tells a client why it is disconnected, after its TLS handshake. */

@@ -1,6 +1,7 @@
 /** What commands of a worker's clients see of their thread and of the process. */
 
 import { HalfSipHash } from '../../native-free-shm/half-siphash.ts';
+import { SharedJson } from '../../native-free-shm/shared-json.ts';
 import { AclLog } from '../acl/acl-log.ts';
 import { CommandStats } from '../admin/command-stats.ts';
 import { ErrorStats } from '../admin/error-stats.ts';
@@ -51,6 +52,7 @@ export function workerContext(
     spaces: access.spaces,
     journals: durability.journals,
     replication: worker.replication,
+    topology: new SharedJson(start.topology),
     saves: new Float64Array(start.saves),
     scripting: worker.scripting,
     steadyMs,

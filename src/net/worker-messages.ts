@@ -31,9 +31,9 @@ export function workerHandlers(worker: WorkerThread): MessageHandlers<ToWorker> 
   };
 
   return {
-    client: ({ socket, port }) => {
-      if (port === 'tcp') clients.adopt(socket, '');
-      else if (port === 'tls') clients.beginTls(socket);
+    client: ({ socket, port, nodePort }) => {
+      if (port === 'tcp') clients.adopt(socket, '', nodePort);
+      else if (port === 'tls') clients.beginTls(socket, nodePort);
       else http.adopt(socket);
     },
     'move-clients': ({ orders }) => {

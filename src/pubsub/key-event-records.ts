@@ -2,9 +2,12 @@
  * Keyspace events. A record in the event log has database, key and event. The reader turns it into messages on the channels
  * `__keyspace@<db>__:<key>` and `__keyevent@<db>__:<event>`.
  */
+
+import type { NodeShare } from '../cluster/topology.ts';
 import { EVENT_CLASS, KEY_EVENTS, type KeyEvent } from '../keyspace/key-events.ts';
 import type { ReplyWriter } from '../resp/reply-writer.ts';
 import { EVENT, type EventLog, type LogRecord } from './event-log.ts';
+import { TOPIC } from './subscription-registry.ts';
 
 /** Bits for the two channels (letters K and E). They do not overlap with EVENT_CLASS. */
 const CHANNELS = { keyspace: 1, keyevent: 2 } as const;
@@ -51,6 +54,15 @@ export function appendKeyEvent(
 ): void {
   if ((bits & event.classBit) === 0) return;
   log.append(EVENT.keyEvent, shard, db, event.index * 4 + (bits & CHANNEL_BITS), bytes, start, end);
+}
+
+/**
+ * Does a node of cluster-ports send an event of this shard for the subscription `name`? Cluster clients subscribe at all nodes and need each
+ * event once. To the channel of a single key they subscribe at the node that their map names for the key.
+ */
+export function isForNode(share: NodeShare | null, topic: number, name: string, shard: number): boolean {
+  if (share === null) return true;
+  return (topic === TOPIC.channel && name.startsWith('__keyspace@') ? share.hasOwned : share.counts)[shard];
 }
 
 export type DeliverOn = (

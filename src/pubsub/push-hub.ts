@@ -8,7 +8,7 @@ import { takeAll } from '../../native-free-shm/deferred-cleanup.ts';
 import { ReplyWriter } from '../resp/reply-writer.ts';
 import { ChangePushes } from './change-pushes.ts';
 import { EVENT, EventLog, type LogRecord, READ_LOST, READ_MORE, WANT } from './event-log.ts';
-import { type DeliverOn, writeKeyEvent } from './key-event-records.ts';
+import { type DeliverOn, isForNode, writeKeyEvent } from './key-event-records.ts';
 import { NamedListeners, PatternTable } from './local-subscribers.ts';
 import { MessageBatch } from './message-batch.ts';
 import type { PubsubMemory } from './pubsub-memory.ts';
@@ -299,6 +299,7 @@ export class PushHub {
     const { buf, pos } = this.out;
     for (const listener of listeners) {
       if (listener.subscriptions!.byTopic[topic].get(name)! > record.position) continue;
+      if (record.kind === EVENT.keyEvent && !isForNode(listener.share, topic, name, record.shard)) continue;
       // RESP2 and RESP3 differ in this byte only
       buf[0] = listener.resp === 3 ? PUSH : ARRAY;
       this.send(listener, buf, 0, pos, record.shard);

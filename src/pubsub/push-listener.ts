@@ -1,4 +1,5 @@
 /** What pub/sub needs of a client connection. Session (src/command-api/session.ts) implements Listener. */
+import type { NodeShare } from '../cluster/topology.ts';
 
 /** A buffer whose ranges go to several connections. */
 export interface SharedPushes {
@@ -43,6 +44,8 @@ export interface Listener {
   readonly record: number;
   readonly resp: 2 | 3;
   readonly peer: PushPeer | null;
+  /** The shards whose keyspace events it gets. Null: all. */
+  readonly share: NodeShare | null;
   /** Null before the first subscription. */
   subscriptions: Subscriptions | null;
   isSubscriber: boolean;

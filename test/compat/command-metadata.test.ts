@@ -21,6 +21,13 @@ const REDIS_7_2: Readonly<Record<string, readonly string[]>> = {
   'client|kill': ['arguments', 'history'],
   'client|reply': ['arguments'],
   'client|unblock': ['arguments'],
+  'cluster|addslotsrange': ['arguments'],
+  'cluster|delslotsrange': ['arguments'],
+  'cluster|meet': ['arguments'],
+  'cluster|reset': ['arguments'],
+  'cluster|setslot': ['arguments'],
+  'cluster|shards': ['flags'],
+  'cluster|slots': ['flags'],
   // may be called by scripts, where they do not wait
   blpop: ['flags'],
   brpop: ['flags'],

@@ -100,8 +100,7 @@ describe.skipIf(redis === null)('random users', () => {
     [theirs, ours] = await Promise.all(started.map((server) => server.connect()));
     const lists = await Promise.all([theirs, ours].map((client) => client.must('COMMAND', 'LIST')));
     const [all, own] = lists as string[][];
-    // CLUSTER has no subcommands here yet
-    names = all.filter((name) => own.includes(name) && name !== 'cluster').sort();
+    names = all.filter((name) => own.includes(name)).sort();
     categories = (await theirs.must('ACL', 'CAT')) as string[];
   });
   afterAll(() => servers.removeAll());

@@ -48,3 +48,15 @@ export async function freePort(): Promise<number> {
   }
   throw new Error('all ports of this process are taken');
 }
+
+/** The first of `count` such ports in a row. */
+export async function freePorts(count: number): Promise<number> {
+  let first = await freePort();
+  for (let last = first, i = 0; i < MOST_OWN_BLOCKS * BLOCK_PORTS; i++) {
+    if (last - first + 1 === count) return first;
+    const port = await freePort();
+    if (port !== last + 1) first = port;
+    last = port;
+  }
+  throw new Error(`this process has no ${count} free ports in a row`);
+}

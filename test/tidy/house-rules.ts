@@ -24,6 +24,7 @@ const BELOW_HANDLERS = [
   'src/pubsub',
   'src/scripting',
   'src/replication',
+  'src/cluster',
 ];
 const BESIDE = ['src/messages', 'src/journal', 'src/persistence'];
 const COMMANDS = ['src/command-api', 'src/commands', 'src/dispatch'];
@@ -39,7 +40,8 @@ const MAY_IMPORT: Record<string, readonly string[]> = {
   'src/persistence': ['native-free-shm', 'src/resp', 'src/datatypes', 'src/keyspace', 'src/env', 'src/journal'],
   'src/admin': ['native-free-shm', 'src/resp', 'src/env', 'src/replication'],
   'src/shard': ['native-free-shm', 'src/resp', 'src/datatypes', 'src/keyspace', 'src/journal', 'src/env'],
-  'src/pubsub': ['native-free-shm', 'src/resp', 'src/keyspace'],
+  'src/cluster': ['native-free-shm', 'src/resp', 'src/keyspace'],
+  'src/pubsub': ['native-free-shm', 'src/resp', 'src/keyspace', 'src/cluster'],
   'src/lua': ['src/resp'],
   'src/lua-compiler': ['src/lua'],
   'src/lua-library': ['src/lua', 'src/lua-compiler'],

@@ -111,7 +111,7 @@ function replyHello(session: Session, reply: ReplyWriter): void {
   reply.bulkText('id');
   reply.integer(session.id);
   reply.bulkText('mode');
-  reply.bulkText('standalone');
+  reply.bulkText(session.nodePort < 0 ? 'standalone' : 'cluster');
   reply.bulkText('role');
   reply.bulkText('master');
   reply.bulkText('modules');

@@ -85,6 +85,7 @@ export const KEYS_COMMANDS: CommandSpec[] = [
     arguments: [{ name: 'pattern', type: 'pattern' }],
     tips: ['request_policy:all_shards', 'nondeterministic_output_order'],
     reach: 'all',
+    runsOnClientThread: true,
     run: keys,
   }),
   command('scan', '2.8.0', -2, ['readonly'], [], {
@@ -95,6 +96,7 @@ export const KEYS_COMMANDS: CommandSpec[] = [
     tips: ['nondeterministic_output', 'request_policy:special', 'response_policy:special'],
     reach: 'chosen',
     shardChoice: scanShard,
+    runsOnClientThread: true,
     run: scan,
   }),
   command('randomkey', '1.0.0', 1, ['readonly'], [], {
@@ -102,6 +104,7 @@ export const KEYS_COMMANDS: CommandSpec[] = [
     complexity: 'O(1)',
     tips: ['request_policy:all_shards', 'response_policy:special', 'nondeterministic_output'],
     reach: 'all',
+    runsOnClientThread: true,
     run: randomkey,
   }),
   command('rename', '1.0.0', 3, ['write'], [oneKey(1, 'RW', 'access', 'delete'), oneKey(2, 'OW', 'update')], {

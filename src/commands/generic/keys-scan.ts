@@ -7,6 +7,7 @@
 
 import type { CommandContext } from '../../command-api/command-context.ts';
 import { removeExpiredKey } from '../../command-api/expired-keys.ts';
+import { isReported, reportedSpaces } from '../../command-api/reported-shards.ts';
 import { ScanRequest } from '../../command-api/scan-request.ts';
 import { SHARD_CHOICE } from '../../command-api/spec.ts';
 import { TYPE_NAMES } from '../../keyspace/entry.ts';
@@ -54,13 +55,27 @@ function isWanted(ks: Keyspace, h: number, args: Args): boolean {
   return matches(ks, h, request.pattern);
 }
 
+/** Does the pattern in argument `arg` have a hash tag without wildcards? Only nodes of cluster-ports need to know. */
+function hasHashTag(ctx: CommandContext, args: Args, arg: number): boolean {
+  return arg !== 0 && ctx.isAtNode && /^[^{]*\{[^}*?[]+\}/.test(args.text(arg));
+}
+
+/** The first shard from `shard` on that the command reports, or the number of shards. */
+function nextReported(ctx: CommandContext, shard: number, isTagged: boolean): number {
+  let next = shard;
+  while (next < ctx.shards && !isReported(ctx, next, isTagged)) next++;
+  return next;
+}
+
 export function scan(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   const error = readRequest(args);
   if (error !== null) return reply.error(error);
   const entries: number[] = [];
   const owners: Keyspace[] = [];
-  let shard = Math.floor(request.cursor / SHARD_STEP);
-  let place = request.cursor % SHARD_STEP;
+  const isTagged = hasHashTag(ctx, args, request.patternAt);
+  const first = Math.floor(request.cursor / SHARD_STEP);
+  let shard = nextReported(ctx, first, isTagged);
+  let place = shard === first ? request.cursor % SHARD_STEP : 0;
   let sampled = 0;
   let buckets = request.count * BUCKETS_PER_KEY;
   while (shard < ctx.shards && ctx.holds(shard)) {
@@ -76,7 +91,7 @@ export function scan(ctx: CommandContext, args: Args, reply: ReplyWriter): void 
         owners.push(ks);
       }
     }
-    if (place === 0) shard++;
+    if (place === 0) shard = nextReported(ctx, shard + 1, isTagged);
     if (sampled >= request.count || --buckets <= 0) break;
   }
   reply.array(2);
@@ -85,15 +100,14 @@ export function scan(ctx: CommandContext, args: Args, reply: ReplyWriter): void 
   for (let i = 0; i < entries.length; i++) replyKey(reply, owners[i], entries[i]);
 }
 
-function replyKey(reply: ReplyWriter, ks: Keyspace, h: number): void {
+export function replyKey(reply: ReplyWriter, ks: Keyspace, h: number): void {
   ks.key(h);
   reply.bulk(ks.kBuf, ks.kStart, ks.kEnd);
 }
 
-/** Calls `visit` for every entry of a database in the held shards; `visit` must not change anything. */
-export function forEachEntry(ctx: CommandContext, db: number, visit: (ks: Keyspace, h: number) => void): void {
-  for (let i = 0; i < ctx.heldCount; i++) {
-    const ks = ctx.spaceOf(ctx.held[i]);
+/** Calls `visit` for every entry of a database in some held shards; `visit` must not change anything. */
+export function forEachEntry(spaces: readonly Keyspace[], db: number, visit: (ks: Keyspace, h: number) => void): void {
+  for (const ks of spaces) {
     const visitEntry = (h: number): void => visit(ks, h);
     let cursor = 0;
     do cursor = ks.scan(db, cursor, visitEntry);
@@ -106,7 +120,7 @@ export function keys(ctx: CommandContext, args: Args, reply: ReplyWriter): void 
   pattern.set(args.buf, args.starts[1], args.ends[1]);
   const entries: number[] = [];
   const owners: Keyspace[] = [];
-  forEachEntry(ctx, ctx.db, (ks, h) => {
+  forEachEntry(reportedSpaces(ctx, hasHashTag(ctx, args, 1)), ctx.db, (ks, h) => {
     if (ctx.isExpired(ks, h) || !matches(ks, h, pattern)) return;
     entries.push(h);
     owners.push(ks);
@@ -117,12 +131,12 @@ export function keys(ctx: CommandContext, args: Args, reply: ReplyWriter): void 
 
 /** A random shard, weighted by its number of keys; null if all are empty. */
 function randomShard(ctx: CommandContext): Keyspace | null {
+  const spaces = reportedSpaces(ctx);
   let total = 0;
-  for (let i = 0; i < ctx.heldCount; i++) total += ctx.spaceOf(ctx.held[i]).count(ctx.db);
+  for (const ks of spaces) total += ks.count(ctx.db);
   if (total === 0) return null;
   let place = Math.floor((ctx.random32() / SHARD_STEP) * total);
-  for (let i = 0; i < ctx.heldCount; i++) {
-    const ks = ctx.spaceOf(ctx.held[i]);
+  for (const ks of spaces) {
     place -= ks.count(ctx.db);
     if (place < 0) return ks;
   }
@@ -145,7 +159,7 @@ function anyLiveKey(ctx: CommandContext, reply: ReplyWriter): void {
   let seen = 0;
   let chosen = 0;
   let owner = ctx.ks;
-  forEachEntry(ctx, ctx.db, (ks, h) => {
+  forEachEntry(reportedSpaces(ctx), ctx.db, (ks, h) => {
     if (ctx.isExpired(ks, h) || ctx.random32() % ++seen !== 0) return;
     chosen = h;
     owner = ks;

@@ -4,7 +4,7 @@ import type { CommandDocArgument, CommandSpec, FlagName, KeySpec } from '../../c
 import { commandFamily, container, optional, several, text } from '../../command-api/spec-parts.ts';
 import { TOPIC } from '../../pubsub/subscription-registry.ts';
 import { helpCommand } from '../server/help-command.ts';
-import { PUBSUB_HELP, publish, replyChannels, replyCounts, subscribe, unsubscribe } from './pubsub.ts';
+import { countPatterns, PUBSUB_HELP, publish, replyChannels, replyCounts, subscribe, unsubscribe } from './pubsub.ts';
 
 const command = commandFamily('pubsub');
 
@@ -89,7 +89,7 @@ export const PUBSUB_COMMANDS: CommandSpec[] = [
     command('numpat', '2.8.0', 2, INSPECT, [], {
       summary: 'Counts the patterns with subscribers.',
       complexity: 'O(1)',
-      session: ({ server }, _args, reply) => reply.integer(server.pushes.registry.names(TOPIC.pattern)),
+      session: countPatterns,
     }),
     inspector('numsub', '2.8.0', TOPIC.channel, true, 'Counts the subscribers of channels.'),
     inspector('shardchannels', '7.0.0', TOPIC.shardChannel, false, 'Lists the shard channels with subscribers.'),

@@ -2,6 +2,7 @@
 
 import { wrongFormError } from '../../command-api/errors.ts';
 import type { Session } from '../../command-api/session.ts';
+import { shardOfSlot, slotOf } from '../../keyspace/slot.ts';
 import { TOPIC } from '../../pubsub/subscription-registry.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
@@ -69,9 +70,23 @@ export function publish(session: Session, args: Args, isShard: boolean, reply: R
   session.server.propagate(session, isShard ? 'SPUBLISH' : 'PUBLISH', args, 1);
 }
 
+/** Cluster clients add up the replies of all nodes. So one node of cluster-ports reports a name: the one that would count it as a key. */
+function isCounted({ share, server }: Session, name: Buffer): boolean {
+  return share === null || share.counts[shardOfSlot(slotOf(name, 0, name.length), server.shards)];
+}
+
+function countedNames(session: Session, topic: number, pattern: Buffer | null): Buffer[] {
+  return session.server.pushes.registry.list(topic, pattern).filter((name) => isCounted(session, name));
+}
+
+export function countPatterns(session: Session, _args: Args, reply: ReplyWriter): void {
+  if (session.share === null) reply.integer(session.server.pushes.patternCount());
+  else reply.integer(countedNames(session, TOPIC.pattern, null).length);
+}
+
 export function replyChannels(session: Session, args: Args, topic: number, reply: ReplyWriter): void {
   if (args.count > 3) return reply.error(wrongFormError(args, 'PUBSUB'));
-  const names = session.server.pushes.registry.list(topic, args.count > 2 ? args.bytes(2) : null);
+  const names = countedNames(session, topic, args.count > 2 ? args.bytes(2) : null);
   reply.array(names.length);
   for (const name of names) reply.bulk(name, 0, name.length);
 }
@@ -81,7 +96,8 @@ export function replyCounts(session: Session, args: Args, topic: number, reply: 
   reply.array((args.count - 2) * 2);
   for (let i = 2; i < args.count; i++) {
     reply.bulk(args.buf, args.starts[i], args.ends[i]);
-    reply.integer(registry.count(topic, args.buf, args.starts[i], args.ends[i]));
+    const count = registry.count(topic, args.buf, args.starts[i], args.ends[i]);
+    reply.integer(isCounted(session, args.bytes(i)) ? count : 0);
   }
 }
 

@@ -36,13 +36,22 @@ function isRepeated(ctx: CommandContext): boolean {
   return ctx.replaysRecords && ctx.held[0] !== 0;
 }
 
+/** A cluster client sends a library to each node, and the nodes of cluster-ports share their libraries: the same code is no conflict. */
+function cameByOtherNode(ctx: CommandContext, code: Buffer): boolean {
+  if (!ctx.isAtNode) return false;
+  const { store } = ctx.scripting!;
+  store.sync();
+  const named = libraryName(code);
+  return typeof named !== 'string' && store.libraries.get(named.name)?.equals(code) === true;
+}
+
 export function functionLoad(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   const mayReplace = args.count > 3 && args.equalsIgnoreCase(2, 'replace');
   if (args.count > (mayReplace ? 4 : 3)) return reply.error(`ERR Unknown option given: ${args.text(2)}`);
   const code = args.bytes(args.count - 1);
   const { scripting } = ctx;
   if (ctx.replaysRecords) return replayLoad(ctx, code, reply);
-  const loaded = scripting!.tryLibrary(code, mayReplace);
+  const loaded = scripting!.tryLibrary(code, mayReplace || cameByOtherNode(ctx, code));
   if (typeof loaded === 'string') return reply.error(loaded);
   if (!scripting!.store.putLibrary(loaded.name, code)) return reply.error(OUT_OF_ROOM);
   record(ctx, ['FUNCTION', 'LOAD', 'REPLACE', code]);
@@ -61,7 +70,8 @@ export function functionDelete(ctx: CommandContext, args: Args, reply: ReplyWrit
   const { store } = ctx.scripting!;
   store.sync();
   if (!isRepeated(ctx)) {
-    if (!store.libraries.has(name)) return reply.error('ERR Library not found');
+    // a cluster client sends this command to each node, and the first has deleted the library for all
+    if (!store.libraries.has(name)) return ctx.isAtNode ? reply.ok() : reply.error('ERR Library not found');
     store.deleteLibrary(name);
     record(ctx, ['FUNCTION', 'DELETE', args.bytes(2)]);
   }
@@ -134,7 +144,7 @@ function restore(ctx: CommandContext, codes: readonly Buffer[], policy: Policy):
   const before = new Map(store.libraries);
   if (policy === 'flush') store.flushLibraries();
   for (const code of codes) {
-    const loaded = scripting.tryLibrary(code, policy === 'replace');
+    const loaded = scripting.tryLibrary(code, policy === 'replace' || cameByOtherNode(ctx, code));
     const isStored = typeof loaded !== 'string' && store.putLibrary(loaded.name, code);
     if (isStored) continue;
     store.flushLibraries();

@@ -129,6 +129,7 @@ const FUNCTION_PARTS: CommandSpec[] = [
     arguments: [text('serialized-value'), optional(oneOf('policy', token('FLUSH'), token('APPEND'), token('REPLACE')))],
     tips: ALL_SHARDS,
     reach: 'all',
+    runsOnClientThread: true,
     run: functionRestore,
   }),
   part('help', 2, ['loading', 'stale'], '7.0.0', 'Lists the subcommands.', 'O(1)', { session: functionHelp }),
@@ -138,6 +139,7 @@ const FUNCTION_PARTS: CommandSpec[] = [
     arguments: [option('LIBRARYNAME', text('library-name-pattern')), optionalToken('WITHCODE')],
   }),
   part('load', -3, ['write', 'denyoom', 'noscript'], '7.0.0', 'Loads a library.', 'O(1)', {
+    runsOnClientThread: true,
     run: functionLoad,
     reach: 'all',
     tips: ALL_SHARDS,
@@ -155,6 +157,7 @@ const FUNCTION_PARTS: CommandSpec[] = [
     arguments: [ASYNC_OR_SYNC],
   }),
   part('delete', 3, ['write', 'noscript'], '7.0.0', 'Deletes a library.', 'O(1)', {
+    runsOnClientThread: true,
     run: functionDelete,
     reach: 'all',
     tips: ALL_SHARDS,

@@ -150,7 +150,7 @@ export function debugDigest(ctx: CommandContext, args: Args, reply: ReplyWriter)
     for (let i = 0; i < ctx.heldCount; i++) keys += ctx.spaceOf(ctx.held[i]).count(db);
     if (keys === 0) continue;
     mixInto(total, bigEndian(db));
-    forEachEntry(ctx, db, (ks, h) => {
+    forEachEntry(ctx.spaces, db, (ks, h) => {
       const digest = Buffer.alloc(DIGEST_BYTES);
       ks.key(h);
       mixInto(digest, ks.kBuf.subarray(ks.kStart, ks.kEnd));

@@ -3,13 +3,14 @@
 import type { CommandContext } from '../../command-api/command-context.ts';
 import { ERR } from '../../command-api/errors.ts';
 import { int32Argument } from '../../command-api/integer-arguments.ts';
+import { reportedSpaces } from '../../command-api/reported-shards.ts';
 import type { Keyspace } from '../../keyspace/keyspace.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 
 export function dbsize(ctx: CommandContext, _args: Args, reply: ReplyWriter): void {
   let keys = 0;
-  for (let i = 0; i < ctx.heldCount; i++) keys += ctx.spaceOf(ctx.held[i]).count(ctx.db);
+  for (const ks of reportedSpaces(ctx)) keys += ks.count(ctx.db);
   reply.integer(keys);
 }
 

@@ -8,5 +8,5 @@ import type { ReplyWriter } from '../../resp/reply-writer.ts';
 export function info(session: Session, args: Args, reply: ReplyWriter): void {
   const names: string[] = [];
   for (let i = 1; i < args.count; i++) names.push(args.text(i).toLowerCase());
-  reply.verbatim(infoText(session.server, names, infoCommands(session.server.commands)), 'txt');
+  reply.verbatim(infoText(session.server, names, infoCommands(session.server.commands), session.share?.counts), 'txt');
 }

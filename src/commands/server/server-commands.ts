@@ -161,6 +161,7 @@ export const SERVER_COMMANDS: CommandSpec[] = [
     acl: ['keyspace'],
     tips: ['request_policy:all_shards', 'response_policy:agg_sum'],
     reach: 'all',
+    runsOnClientThread: true,
     run: dbsize,
   }),
   flushCommand('flushdb', 'Removes all keys of the database.', 'O(N) for N keys of the database', flushdb),

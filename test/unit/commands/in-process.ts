@@ -6,6 +6,7 @@
 import { Counters } from '../../../native-free-shm/counters.ts';
 import { DeferredCleanup } from '../../../native-free-shm/deferred-cleanup.ts';
 import { HalfSipHash } from '../../../native-free-shm/half-siphash.ts';
+import { SharedJson } from '../../../native-free-shm/shared-json.ts';
 import { AclLog, createAclLog } from '../../../src/acl/acl-log.ts';
 import { createUsers } from '../../../src/acl/users.ts';
 import { ClientRecords, createClientRecords } from '../../../src/admin/client-records.ts';
@@ -288,6 +289,7 @@ export class InProcess {
       latencyEvents: new LatencyEvents(createLatencyEvents()),
       aclLog: new AclLog(createAclLog()),
       ownCounters: counters.own(0),
+      topology: new SharedJson(new SharedArrayBuffer(64)),
       shardLoads: new ShardLoads(createShardLoads(shards, 1), 0),
       slowLog,
       // a connection fills them, of which there is none here

@@ -7,6 +7,7 @@ import { Counters } from '../../../native-free-shm/counters.ts';
 import { DeferredCleanup } from '../../../native-free-shm/deferred-cleanup.ts';
 import { HalfSipHash } from '../../../native-free-shm/half-siphash.ts';
 import { createRingMemory, RingReader, RingWriter } from '../../../native-free-shm/ring.ts';
+import { SharedJson } from '../../../native-free-shm/shared-json.ts';
 import { AclLog, createAclLog } from '../../../src/acl/acl-log.ts';
 import { createUsers } from '../../../src/acl/users.ts';
 import { ClientRecords, type ClientRecordsMemory, createClientRecords } from '../../../src/admin/client-records.ts';
@@ -211,6 +212,7 @@ export class RigWorker {
         errorStats: new ErrorStats(createErrorStats(1), 0),
         latencyHistograms: new LatencyHistograms(createLatencyHistograms(COMMANDS.byId.length, 1), 0),
         latencyEvents: new LatencyEvents(createLatencyEvents()),
+        topology: new SharedJson(new SharedArrayBuffer(64)),
         shardLoads: new ShardLoads(createShardLoads(options.shards, 1), 0),
         aclLog: new AclLog(rig.aclLog),
         ownCounters: counters.own(0),

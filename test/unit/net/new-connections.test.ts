@@ -26,6 +26,7 @@ function setUp(workers: number, maxclients: number, serving = workers) {
     },
     serving: () => serving,
     isOpen: () => true,
+    workerOfNode: (node) => node,
     send: (worker) => sent.push(worker),
     denyTls: (worker, _socket, text) => sent.push(worker, text),
   });

@@ -12,6 +12,7 @@ class FakeListener implements Listener {
   subscriptions: Subscriptions | null = null;
   isSubscriber = false;
   isMonitor = false;
+  share = null;
   closed = false;
   private text = '';
   readonly peer = {

@@ -1,0 +1,56 @@
+/**
+ * A value that all threads read and that seldom changes. Each thread parses it once per change.
+ *
+ *   Int32   [0] lock    [1] version, 0: no value yet    [2] length of the text
+ *   bytes   the value as JSON, from byte TEXT_AT on
+ */
+import { bufferOf, wordsOf } from './shared-bytes.ts';
+import { underWordLock } from './word-lock.ts';
+
+const LOCK = 0;
+const VERSION = 1;
+const LENGTH = 2;
+const TEXT_AT = 64;
+
+export class SharedJson<T> {
+  private readonly words: Int32Array;
+  private readonly bytes: Buffer;
+  private value: T | null = null;
+  private parsedVersion = 0;
+
+  constructor(memory: SharedArrayBuffer) {
+    this.words = wordsOf(memory);
+    this.bytes = bufferOf(memory);
+  }
+
+  /** Rises with each `write`. */
+  get version(): number {
+    return Atomics.load(this.words, VERSION);
+  }
+
+  /** False: the value is too long, and the old one stays. */
+  write(value: T): boolean {
+    const text = Buffer.from(JSON.stringify(value));
+    if (TEXT_AT + text.length > this.bytes.length) return false;
+    underWordLock(this.words, LOCK, () => {
+      text.copy(this.bytes, TEXT_AT);
+      this.words[LENGTH] = text.length;
+      Atomics.add(this.words, VERSION, 1);
+    });
+    return true;
+  }
+
+  /** Null before the first `write`. The caller must not change the value. */
+  read(): T | null {
+    if (this.version !== this.parsedVersion) this.parse();
+    return this.value;
+  }
+
+  private parse(): void {
+    const text = underWordLock(this.words, LOCK, () => {
+      this.parsedVersion = this.version;
+      return this.bytes.toString('utf8', TEXT_AT, TEXT_AT + this.words[LENGTH]);
+    });
+    this.value = JSON.parse(text) as T;
+  }
+}
