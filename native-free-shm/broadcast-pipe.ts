@@ -102,8 +102,8 @@ export class BroadcastPipe {
     this.wakeWriter();
   }
 
-  removeAll(): void {
-    for (let reader = 0; wordOf(reader) < this.words.length; reader++) this.remove(reader);
+  removeAll(first = 0): void {
+    for (let reader = first; wordOf(reader) < this.words.length; reader++) this.remove(reader);
   }
 
   /** Makes the pipe as new. No other thread may be using it. */

@@ -36,6 +36,10 @@ export class DeferredCleanup {
     this.soon = soon;
   }
 
+  get isDone(): boolean {
+    return this.items.length === 0 && this.busy.length === 0;
+  }
+
   /** Cleans up, immediately if there is little to do. Not during an operation. */
   add(item: CleanupSteps): void {
     this.items.push(item);

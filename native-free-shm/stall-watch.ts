@@ -15,8 +15,8 @@ const MAX_STEP_MS = 1000;
 export class StallWatch {
   private readonly latches: readonly Latch[];
   private readonly heartbeats: Heartbeats;
+  private readonly mustBeat: (thread: number) => boolean;
   // by thread number
-  private readonly mustBeat = new Uint8Array(MAX_THREAD + 1);
   private readonly watched = new Uint8Array(MAX_THREAD + 1);
   private readonly beats = new Int32Array(MAX_THREAD + 1);
   private readonly stalledMs = new Float64Array(MAX_THREAD + 1);
@@ -24,11 +24,11 @@ export class StallWatch {
   /** The thread with the longest stall at the last check, 0 = none. */
   private longest = 0;
 
-  /** The threads from `first` to before `end` beat regularly, also when they have no work. */
-  constructor(latches: readonly Latch[], heartbeats: Heartbeats, first: number, end: number) {
+  /** `mustBeat`: does the thread beat regularly, also when it has no work? */
+  constructor(latches: readonly Latch[], heartbeats: Heartbeats, mustBeat: (thread: number) => boolean) {
     this.latches = latches;
     this.heartbeats = heartbeats;
-    this.mustBeat.fill(1, first, end);
+    this.mustBeat = mustBeat;
   }
 
   /** Call at least once a second, with `nowMs` from a clock that does not jump. */
@@ -48,7 +48,7 @@ export class StallWatch {
 
   private compare(stepMs: number): void {
     const { watched, beats, stalledMs } = this;
-    watched.set(this.mustBeat);
+    for (let thread = 1; thread <= MAX_THREAD; thread++) watched[thread] = Number(this.mustBeat(thread));
     for (const latch of this.latches) watched[latch.holder()] = 1;
     this.longest = 0;
     for (let thread = 1; thread <= MAX_THREAD; thread++) {

@@ -60,7 +60,8 @@ export interface InfoSource {
   readonly blocked: InfoBlocked;
   readonly watches: { keyCount(): number };
   readonly shards: number;
-  readonly workers: number;
+  /** See src/shard/shard-owners.ts. */
+  readonly owners: { ofShard: Int32Array; inService: number; moves: number; running(): number[] };
   readonly databases: number;
   readonly startedMs: number;
   readonly runId: string;

@@ -67,8 +67,10 @@ function server(source: InfoSource, fields: InfoFields, _commands: unknown, coun
   fields.add('io_threads_active', 0);
   const { shutdownMs } = source.replication;
   if (shutdownMs !== 0) fields.add('shutdown_in_milliseconds', Math.max(shutdownMs - source.nowMs(), 0));
-  fields.add('workers', source.workers);
+  fields.add('workers', source.owners.inService);
+  fields.add('workers_retiring', source.owners.running().length - source.owners.inService);
   fields.add('shards', source.shards);
+  fields.add('shard_moves', source.owners.moves);
   for (const { number, name, bind, port } of listenersOf(source.settings)) {
     const binds = bind.map((address) => `,bind=${address}`).join('');
     fields.add(`listener${number}`, `name=${name}${binds}${port === 0 ? '' : `,port=${port}`}`);
@@ -95,7 +97,7 @@ function clients(source: InfoSource, fields: InfoFields): void {
   fields.add('paused_timeout_milliseconds', pause.endMs === 0 ? 0 : Math.max(0, pause.endMs - source.nowMs()));
   fields.add('fixed_clients', source.counters.sum('fixedConnections'));
   fields.add('serving_workers', source.counters.sum('servingWorkers'));
-  for (let worker = 0; worker < source.workers; worker++) {
+  for (const worker of source.owners.running()) {
     fields.add(`worker${worker}_clients`, source.clients.countOf(worker));
   }
 }
@@ -390,7 +392,7 @@ function shards(source: InfoSource, fields: InfoFields): void {
     const positions = journal.enabled
       ? `,journal_head=${journal.head()},journal_written=${journal.written()},journal_safe=${journal.durable()}`
       : '';
-    fields.add(`shard${shard}`, load + positions);
+    fields.add(`shard${shard}`, `${load}${positions},owner=${source.owners.ofShard[shard]}`);
   });
 }
 

@@ -17,8 +17,8 @@ export interface ConfigSetContext {
   directory(base: string, path: string): string | null;
   /** Applies changes that are already in the store. Returns null, or why that is impossible. */
   apply(names: readonly string[]): string | null;
-  /** Called at last if the server has to listen elsewhere. `undo` restores all old values: for the case that it cannot. */
-  listen(undo: () => void): void;
+  /** Called at last if the server has to listen elsewhere, or change its workers. `undo` restores all old values: for the case that it cannot. */
+  askAcceptor(kind: 'listen' | 'resize', undo: () => void): void;
 }
 
 type KnownSetting = Setting<SettingName>;
@@ -157,7 +157,8 @@ function applyAll(
     undo();
     return failed(name, reason);
   }
-  if (applied.some(opensSockets)) context.listen(undo);
+  if (applied.includes('workers')) context.askAcceptor('resize', undo);
+  else if (applied.some(opensSockets)) context.askAcceptor('listen', undo);
   return null;
 }
 

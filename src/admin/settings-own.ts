@@ -4,7 +4,22 @@ import { ShardPoliciesCodec } from './settings-codec-lists.ts';
 import { DurabilityRulesCodec, MemoryRulesCodec } from './settings-codec-rules.ts';
 
 export const OWN_SETTINGS = [
-  integer('workers', 0, 0, 60, 'Threads that serve clients. 0 = one per CPU.', { atStart: true, implemented: true }),
+  integer(
+    'workers',
+    0,
+    0,
+    60,
+    'Threads that serve clients. 0 = one per CPU. CONFIG SET starts and ends threads while clients go on.',
+    { implemented: true },
+  ),
+  integer(
+    'max-workers',
+    0,
+    0,
+    60,
+    'The most that CONFIG SET workers accepts; never less than workers at the start. 0 = one per CPU, at least 8.',
+    { atStart: true, implemented: true },
+  ),
   integer(
     'shards',
     0,
@@ -12,6 +27,12 @@ export const OWN_SETTINGS = [
     256,
     'Parts into which the keys are divided. Fixed when the data set is created. 0 = one per CPU.',
     { atStart: true, implemented: true },
+  ),
+  yesNo(
+    'shard-balancing',
+    'yes',
+    'Give shards to other workers when the load is uneven. It needs more shards than workers.',
+    { implemented: true },
   ),
   choice(
     'cross-shard',

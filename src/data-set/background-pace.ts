@@ -41,7 +41,7 @@ export class BackgroundPace implements SnapshotPace {
   constructor(access: ShardAccess, { thread, shared, saves }: Pick<SaveTask, 'thread' | 'shared' | 'saves'>) {
     this.access = access;
     this.thread = thread;
-    this.workers = shared.workers;
+    this.workers = shared.mostWorkers;
     this.saves = new Float64Array(saves);
   }
 
@@ -70,7 +70,7 @@ export class BackgroundPace implements SnapshotPace {
     const { saves, access } = this;
     saves[SAVE.keysDone] = this.keysBefore + keys;
     saves[SAVE.keptBytes] = access.snapshotMemory.usedBytes();
-    access.admitWrites(this.workers);
+    access.admitWrites();
     const begunMs = this.steadyMs();
     const workedMs = begunMs - this.restedMs;
     const leastMs = this.isHurried ? HURRIED_WORK_MS : WORK_MS;

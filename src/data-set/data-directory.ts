@@ -108,9 +108,9 @@ export class DataDirectory {
   }
 
   /** Checks the journal files, cuts them to the greatest consistent cut and opens the journals. Throws if data is damaged. */
-  async recover(supervisor: Supervisor, workers: number, memory: JournalMemory): Promise<void> {
+  async recover(supervisor: Supervisor, access: ShardAccess, memory: JournalMemory): Promise<void> {
     if (this.dataSet === null) return;
-    const scans = await scanShards(scanOrders(this.place, this.dataSet), supervisor, workers);
+    const scans = await scanShards(scanOrders(this.place, this.dataSet), supervisor, access);
     this.recovered = cutShards(this.place, scans, {
       loadTruncated: this.settings.flag('aof-load-truncated'),
       warn: (text) => this.log.line('warning', text),
@@ -123,10 +123,10 @@ export class DataDirectory {
   }
 
   /** Loads the data set, or the Redis files, or else `dbfilename`. Returns the key counts of RDB files, if it loaded any. */
-  async load(supervisor: Supervisor, access: ShardAccess, workers: number): Promise<LoadTotals | null> {
+  async load(supervisor: Supervisor, access: ShardAccess): Promise<LoadTotals | null> {
     const { settings, log } = this;
     const checksSums = settings.flag('rdbchecksum');
-    const loaders = { supervisor, access, workers, log };
+    const loaders = { supervisor, access, log };
     if (this.redis !== null) {
       const onError = enumWord('propagation-error-behavior', settings.number('propagation-error-behavior'));
       const loadTruncated = settings.flag('aof-load-truncated');
@@ -147,7 +147,6 @@ export class DataDirectory {
   async takeOver(
     supervisor: Supervisor,
     access: ShardAccess,
-    workers: number,
     memory: JournalMemory,
     snapshots: Snapshots,
   ): Promise<void> {
@@ -163,6 +162,6 @@ export class DataDirectory {
       `Data taken over: ${keys} keys in ${shards} shards, ${fileBytes} bytes. The Redis files are unchanged.`,
     );
     if (aside !== null) this.log.line('warning', `The previous data of Skein is now in ${aside}`);
-    await this.recover(supervisor, workers, memory);
+    await this.recover(supervisor, access, memory);
   }
 }

@@ -1,4 +1,5 @@
 /** The acceptor's side of loading: sends each worker its files or shards, and waits for the answers (worker-replay.ts). */
+
 import { statSync } from 'node:fs';
 import type { Log } from '../admin/log.ts';
 import { systemClock } from '../env/clock.ts';
@@ -10,42 +11,42 @@ import type { ScanResult } from '../persistence/scan.ts';
 import { beginShardLoad } from '../shard/load-progress.ts';
 import type { ShardAccess } from '../shard/shard-access.ts';
 import type { Supervisor } from '../threads/supervisor.ts';
+import { loaderOf, loadingWorkers } from './load-shares.ts';
 
 export interface Loaders {
   supervisor: Supervisor;
   access: ShardAccess;
-  workers: number;
   log: Log;
 }
 
-/** Checks the journal files of all shards, each by its owner. */
+/** Checks the journal files of all shards, each by one worker. */
 export function scanShards(
   orders: readonly ScanOrder[],
   supervisor: Supervisor,
-  workers: number,
+  access: ShardAccess,
 ): Promise<ScanResult[]> {
   return Promise.all(
     orders.map(async (order) => {
-      const owner = order.shard % workers;
-      const done = supervisor.next(owner, 'scanned', (message) => message.result.shard === order.shard);
-      supervisor.send(owner, { kind: 'scan', order });
+      const worker = loaderOf(order.shard, loadingWorkers(access));
+      const done = supervisor.next(worker, 'scanned', (message) => message.result.shard === order.shard);
+      supervisor.send(worker, { kind: 'scan', order });
       return (await done).result;
     }),
   );
 }
 
-/** Replays the journal files of shards, each by its owner. */
+/** Replays the journal files of shards, each by one worker. */
 export async function replayShards(shards: readonly ReplayRequest[], loaders: Loaders): Promise<void> {
-  const { supervisor, access, workers, log } = loaders;
+  const { supervisor, access, log } = loaders;
   const begunMs = systemClock.steadyMs();
   let commands = 0;
   for (const { shard, files } of shards)
     beginShardLoad(access.headers[shard], systemClock.wallMs(), bytesToReplay(files));
   await Promise.all(
     shards.map(async ({ shard, files }) => {
-      const owner = shard % workers;
-      const done = supervisor.next(owner, 'replayed', (message) => message.shard === shard);
-      supervisor.send(owner, { kind: 'replay', shard, files });
+      const worker = loaderOf(shard, loadingWorkers(access));
+      const done = supervisor.next(worker, 'replayed', (message) => message.shard === shard);
+      supervisor.send(worker, { kind: 'replay', shard, files });
       const replayed = (await done).commands;
       commands += replayed;
     }),
@@ -67,17 +68,18 @@ export interface RdbRules {
 
 /** Loads an RDB file: all workers read it, and each takes the keys of its shards. Returns the sums of their counts. */
 export async function loadRdbFile(path: string, rules: RdbRules, loaders: Loaders): Promise<RdbLoaded> {
-  const { supervisor, access, workers, log } = loaders;
+  const { supervisor, access, log } = loaders;
   const { keepsExpired, checksSums } = rules;
   const begunMs = systemClock.steadyMs();
   const { size } = statSync(path);
-  const count = Math.min(workers, access.headers.length);
+  const count = loadingWorkers(access);
   for (let worker = 0; worker < count; worker++) beginShardLoad(access.headers[worker], systemClock.wallMs(), size);
   const parts = await Promise.all(
     Array.from({ length: count }, async (_, worker) => {
       const done = supervisor.next(worker, 'rdb-loaded');
-      const sumShare = checksSums ? { part: worker, of: count } : UNSUMMED;
-      supervisor.send(worker, { kind: 'load-rdb', path, keepsExpired, sumShare });
+      const share = { part: worker, of: count };
+      const sumShare = checksSums ? share : UNSUMMED;
+      supervisor.send(worker, { kind: 'load-rdb', path, keepsExpired, share, sumShare });
       return (await done).loaded;
     }),
   );

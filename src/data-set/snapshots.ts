@@ -257,7 +257,7 @@ export class Snapshots {
       saves[SAVE.stop] = 0;
       saves[SAVE.keptBytes] = 0;
       access.snapshotMemory.setBound(0);
-      access.admitWrites(shared.workers);
+      access.admitWrites();
       this.busy = false;
     }
   }

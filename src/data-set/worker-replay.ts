@@ -8,7 +8,7 @@ import { COMMANDS } from '../commands/command-table.ts';
 import { DONE, type Executor } from '../dispatch/executor.ts';
 import { systemFiles } from '../env/files.ts';
 import type { Host } from '../env/host.ts';
-import type { SyncLoadRequest } from '../messages/sync-messages.ts';
+import type { LoadShare, SyncLoadRequest } from '../messages/sync-messages.ts';
 import type { FromWorker, RecordsRequest, ReplayRequest } from '../messages/thread-messages.ts';
 import { ADVICE_FOR_FOLDERS, DamageError } from '../persistence/damage.ts';
 import { DataSetError } from '../persistence/data-set.ts';
@@ -24,6 +24,7 @@ import { noteLoaded } from '../shard/load-progress.ts';
 import type { ShardAccess } from '../shard/shard-access.ts';
 import { PROCESS_BITS, type ShardHeader } from '../shard/shared-memory.ts';
 import { LoadDelay } from './load-delay.ts';
+import { shardsOf } from './load-shares.ts';
 import type { RecordedScripts } from './recorded-scripts.ts';
 import { loadRecords } from './redis-records.ts';
 import { syncLoadSteps } from './sync-load.ts';
@@ -42,8 +43,6 @@ export interface WorkerLoadParts {
   makeExecutor: () => Executor;
   /** Makes a runner for scripts in records of a Redis server. */
   makeScripts: (executor: Executor) => RecordedScripts;
-  /** Does this worker own the shard? */
-  owns: (shard: number) => boolean;
   /** Stores a function library: its code, one byte per character. Throws DamageError if it has no name. */
   library: (code: string) => void;
   /** Setting key-load-delay. */
@@ -76,8 +75,8 @@ export class WorkerLoader {
   }
 
   /** Loads the worker's shards from an RDB file, then sends `rdb-loaded` or `load-failed`. */
-  loadRdb(path: string, keepsExpired: boolean, sumShare: SumShare): void {
-    this.begin(this.rdbJob(path, keepsExpired ? 0 : this.parts.host.clock.wallMs(), sumShare));
+  loadRdb(path: string, keepsExpired: boolean, share: LoadShare, sumShare: SumShare): void {
+    this.begin(this.rdbJob(path, keepsExpired ? 0 : this.parts.host.clock.wallMs(), share, sumShare));
   }
 
   /** Loads all shards from the records of a Redis server, then sends `records-loaded` or `load-failed`. */
@@ -149,19 +148,19 @@ export class WorkerLoader {
     return { kind: 'records-loaded', loaded };
   }
 
-  private *rdbJob(path: string, nowMs: number, sumShare: SumShare): Job {
-    const { access, owns } = this.parts;
-    const header = access.headers[access.spaces.findIndex((_, shard) => owns(shard))] ?? access.headers[0];
-    const loaded = yield* rdbLoadSteps(path, { ...this.rdbParts(owns, nowMs, header), sumShare });
+  private *rdbJob(path: string, nowMs: number, share: LoadShare, sumShare: SumShare): Job {
+    const header = this.parts.access.headers[share.part];
+    const loaded = yield* rdbLoadSteps(path, { ...this.rdbParts(shardsOf(share), nowMs, header), sumShare });
     yield* this.waitForDelay();
     return { kind: 'rdb-loaded', loaded };
   }
 
   private *syncJob(request: SyncLoadRequest): Job {
-    const { access, owns } = this.parts;
+    const { access } = this.parts;
+    const reader = request.share.part;
     const ringWorker = (worker: number): void => access.ringWorker(worker);
-    const parts = this.rdbParts(owns, 0, access.headers[request.reader]);
-    const outcome = yield* syncLoadSteps(request.source, { ...parts, ...request, ringWorker });
+    const parts = this.rdbParts(shardsOf(request.share), 0, access.headers[reader]);
+    const outcome = yield* syncLoadSteps(request.source, { ...parts, ...request, reader, ringWorker });
     yield* this.waitForDelay();
     return { kind: 'sync-loaded', outcome };
   }

@@ -100,6 +100,11 @@ export class BlockedClients implements WaitingClients {
     this.answers = answers;
   }
 
+  /** No client of this worker waits, and no SERVED message is due. */
+  get isEmpty(): boolean {
+    return this.blocked.size === 0 && this.outgoing.length === 0;
+  }
+
   // ---- figures for INFO, of all workers
 
   /** Keys that clients wait for. */

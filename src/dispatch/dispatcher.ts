@@ -99,7 +99,7 @@ export class Dispatcher {
   private readonly blocked: BlockedClients;
   private readonly readyKeys: ReadyKeys;
   private readonly replies: CommandReplies;
-  private readonly transport: RingTransport;
+  readonly transport: RingTransport;
   private readonly paused: PausedCommands;
   private readonly forwarded: ForwardedCommands;
   private readonly waiting: WaitingCommands;
@@ -358,12 +358,20 @@ export class Dispatcher {
   }
 
   private forward(session: Session, command: Command, args: Args, shard: number): typeof PARKED {
-    // a command that is too long for a message runs here
-    if (!this.forwarded.forward(session, command, args, this.ownerOf[shard])) this.waiting.add(session, command, args);
+    const owner = this.ownerOf[shard];
+    // it runs here if the shard has just moved to this worker, or if it is too long for a message
+    if (owner === this.transport.worker || !this.forwarded.forward(session, command, args, owner))
+      this.waiting.add(session, command, args);
     return PARKED;
   }
 
   // ---- other workers
+
+  /** This worker owes the others nothing, and expects nothing from them. */
+  get isIdle(): boolean {
+    const { waiting, forwarded, blocked, readyKeys, transport } = this;
+    return waiting.isEmpty && forwarded.isEmpty && blocked.isEmpty && !readyKeys.isUnsettled && transport.isIdle;
+  }
 
   /** At the end of a batch: sends messages and rings doorbells. */
   publish(): void {

@@ -47,6 +47,11 @@ export class ForwardedCommands {
     this.parts = parts;
   }
 
+  /** No reply is outstanding. */
+  get isEmpty(): boolean {
+    return this.freeRequests.length === this.sessions.length;
+  }
+
   /** Sends a command to the worker `owner` and parks its session. False: it is too long for a message. */
   forward(session: Session, command: Command, args: Args, owner: number): boolean {
     const { transport, executor, reads, counters } = this.parts;

@@ -27,6 +27,10 @@ export class LocalDeadlines {
     this.steadyMs = steadyMs;
   }
 
+  get isEmpty(): boolean {
+    return this.deadlines.size === 0;
+  }
+
   /** Under the latch: a client has changed the key buf[start, end). */
   note(ks: Keyspace, db: number, hash: number, buf: Buffer, start: number, end: number): void {
     const h = ks.find(db, hash, buf, start, end);

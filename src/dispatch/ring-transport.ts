@@ -2,12 +2,13 @@
  * Messages between this worker and the others, through one ring for each direction of each pair (native-free-shm/ring.ts). A message that
  * finds its ring full waits here; the order is kept. `publish` makes messages visible, once per batch.
  */
+import { MAX_THREAD } from '../../native-free-shm/latch.ts';
 import type { RingReader, RingWriter } from '../../native-free-shm/ring.ts';
 
 /** Messages read from a worker before the sockets get their turn. */
 const MESSAGES_PER_POLL = 256;
 
-/** This worker's ends of the rings, by worker; null at its own place. */
+/** This worker's ends of the rings, by worker; null at its own place. The lists grow when workers start. */
 export interface WorkerRings {
   readonly worker: number;
   readonly to: readonly (RingWriter | null)[];
@@ -33,8 +34,8 @@ export class RingTransport {
   constructor(rings: WorkerRings) {
     this.worker = rings.worker;
     this.rings = rings;
-    this.queues = rings.to.map(() => []);
-    this.unpublished = new Uint8Array(rings.to.length);
+    this.queues = Array.from({ length: MAX_THREAD }, () => []);
+    this.unpublished = new Uint8Array(MAX_THREAD);
   }
 
   /** The longest message for `worker`, in bytes. */
@@ -64,6 +65,16 @@ export class RingTransport {
     return false;
   }
 
+  /** Has `worker` read all messages that were sent to it? */
+  isDelivered(worker: number): boolean {
+    return this.queues[worker].length === 0 && (this.rings.to[worker]?.usedBytes() ?? 0) === 0;
+  }
+
+  /** No message waits to be read or written by this worker. */
+  get isIdle(): boolean {
+    return !this.hasMore() && this.queues.every((queue) => queue.length === 0);
+  }
+
   private sendQueued(worker: number): void {
     const queue = this.queues[worker];
     let sent = 0;
@@ -88,7 +99,7 @@ export class RingTransport {
       this.mustPollAgain = false;
       this.rings.ringSelf();
     }
-    for (let worker = 0; worker < this.unpublished.length; worker++) {
+    for (let worker = 0; worker < this.rings.to.length; worker++) {
       if (this.unpublished[worker] === 0) continue;
       this.unpublished[worker] = 0;
       this.rings.to[worker]!.publish();

@@ -85,6 +85,10 @@ export class WaitingCommands {
     this.reads = parts.server.pushes.reads;
   }
 
+  get isEmpty(): boolean {
+    return this.items.length === 0;
+  }
+
   /** Parks the session of a command that did not get its latches. `tracks`: the keys that it reads are tracked. */
   add(session: Session, command: Command, args: Args, tracks = this.reads.readerWorker >= 0): void {
     session.park();

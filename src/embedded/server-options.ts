@@ -12,10 +12,10 @@ import { randomHex } from '../env/random.ts';
 import type { ServerSettings } from './server-settings.ts';
 
 /** Where they differ from a server without a configuration file: nothing is written. */
-const DEFAULTS = { appendonly: 'no', save: '', shards: 1, bind: '127.0.0.1', supervised: 'no' };
+const DEFAULTS = { appendonly: 'no', save: '', shards: 1, 'max-workers': 1, bind: '127.0.0.1', supervised: 'no' };
 /** An embedded server has one worker. Its program follows signals itself, and reports to the init system. */
 export const WITHOUT_MEANING: readonly string[] = [
-  ...['workers', 'shutdown-on-sigterm', 'shutdown-on-sigint'],
+  ...['workers', 'max-workers', 'shard-balancing', 'shutdown-on-sigterm', 'shutdown-on-sigint'],
   ...['supervised', 'daemonize'],
 ];
 /** With `namesFile`: paths that are relative to the program's working directory, not to `dir`. */

@@ -27,9 +27,9 @@ export interface WorkerFigures {
   clients: number;
 }
 
-export function workerFigures({ counters, clients, workers }: ServerContext): WorkerFigures[] {
+export function workerFigures({ counters, clients, owners }: ServerContext): WorkerFigures[] {
   const [commands, busyMs] = [counters.perThread('commandsProcessed'), counters.perThread('busyMs')];
-  return Array.from({ length: workers }, (_, worker) => ({
+  return Array.from({ length: Math.max(...owners.running()) + 1 }, (_, worker) => ({
     ...{ busyMs: busyMs[worker], commands: commands[worker], clients: clients.countOf(worker) },
   }));
 }

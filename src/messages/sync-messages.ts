@@ -25,9 +25,15 @@ export interface SyncFailure {
   cause: 'cut' | 'large' | 'other';
 }
 
+/** Worker `part` is one of `of` that load (data-set/load-shares.ts). */
+export interface LoadShare {
+  part: number;
+  of: number;
+}
+
 export interface SyncLoadRequest {
   source: SyncSource;
-  reader: number;
+  share: LoadShare;
   sumShare: SumShare;
   freesFirst: boolean;
 }
@@ -44,7 +50,7 @@ export interface DataSwap {
 }
 
 export type SyncToWorker =
-  /** Load the worker's own shards into the hidden databases. Answer: `sync-loaded`. */
+  /** Load a share of the shards into the hidden databases. Answer: `sync-loaded`. */
   | ({ kind: 'load-sync' } & SyncLoadRequest)
   /** For worker 0: the hidden databases replace the visible ones. Answer: `data-swapped`. */
   | ({ kind: 'swap-data' } & DataSwap)

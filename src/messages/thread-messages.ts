@@ -26,7 +26,7 @@ import type { ReplicationMemory } from '../replication/replication-memory.ts';
 import type { ScriptStoreMemory } from '../scripting/script-store.ts';
 import type { SharedMemory } from '../shard/shared-memory.ts';
 import type { RoutingFromWorker, RoutingToWorker } from './routing-messages.ts';
-import type { SyncFromWorker, SyncToWorker } from './sync-messages.ts';
+import type { LoadShare, SyncFromWorker, SyncToWorker } from './sync-messages.ts';
 
 /** The first message to every worker. */
 export interface ThreadStart {
@@ -62,8 +62,7 @@ export interface ThreadStart {
   /** See admin/save-state.ts. */
   saves: SharedArrayBuffer;
   replication: ReplicationMemory;
-  /** rings[from][to] between workers. */
-  rings: SharedArrayBuffer[][];
+  rings: Rings;
   /** True: sockets read into a static buffer; false: `data` events. */
   staticReader: boolean;
   /** Open connections can move between workers. */
@@ -71,6 +70,9 @@ export interface ThreadStart {
   sockets: SocketSource;
   identity: Identity;
 }
+
+/** rings[from][to] between workers; null from a worker to itself. */
+export type Rings = (SharedArrayBuffer | null)[][];
 
 /** How accepted sockets get to a worker, see net/socket-passage.ts. */
 export type SocketWay = 'transfer' | 'descriptor' | 'relay';
@@ -108,8 +110,8 @@ export type ToWorker =
   | { kind: 'listen-unix'; path: string; mode: number }
   | { kind: 'scan'; order: ScanOrder }
   | ({ kind: 'replay' } & ReplayRequest)
-  /** Load the worker's own shards from an RDB file. */
-  | { kind: 'load-rdb'; path: string; keepsExpired: boolean; sumShare: SumShare }
+  /** Load a share of the shards from an RDB file. */
+  | { kind: 'load-rdb'; path: string; keepsExpired: boolean; share: LoadShare; sumShare: SumShare }
   /** Load all shards from an append-only file of a Redis server. */
   | ({ kind: 'load-records' } & RecordsRequest)
   /** The reply for a waiting session: RESP in latin1. */
@@ -124,6 +126,12 @@ export type ToWorker =
   | RoutingToWorker
   /** The next step in the full synchronization of the replica whose connection has the id `client`. */
   | { kind: 'sync-step'; client: number; step: SyncStep }
+  /** More workers will start. Answer: `rings-added`. */
+  | { kind: 'add-rings'; rings: Rings }
+  /** Has worker `to` read all messages of this one? Answer: `ring-checked`. */
+  | { kind: 'check-ring'; to: number }
+  /** End the thread if it has no work left. Answer: `retired`. */
+  | { kind: 'retire' }
   /** May come twice; `now`: discard replies that wait for the disk. */
   | { kind: 'stop'; now: boolean };
 
@@ -151,6 +159,9 @@ export type FromWorker =
   /** During a failover: the new master has accepted this server as its replica, or `problem` says why not. */
   | { kind: 'handed-over'; problem: string }
   | { kind: 'subscriptions-checked' }
+  | { kind: 'rings-added' }
+  | { kind: 'ring-checked'; isEmpty: boolean }
+  | { kind: 'retired'; ends: boolean }
   | { kind: 'stopped' }
   | { kind: 'log'; level: LogLevel; text: string };
 
@@ -169,6 +180,10 @@ export type AcceptorRequest =
   | { kind: 'save'; how: SaveHow }
   /** CONFIG SET has changed port, tls-port or bind. */
   | { kind: 'listen' }
+  /** CONFIG SET has changed `workers`, and perhaps what `listen` follows. */
+  | { kind: 'resize' }
+  /** DEBUG MOVE-SHARD. */
+  | { kind: 'move-shard'; shard: number; to: number }
   /** Gets a reply only if the shutdown is refused. */
   | { kind: 'shutdown'; request: ShutdownRequest }
   /** CLIENT PAUSE until unix ms `endMs`; 0 ends the pause. Gets its reply when the change is in force on all threads. */
@@ -207,7 +222,7 @@ export interface FailoverOrder {
 /** SAVE, BGSAVE, BGSAVE SCHEDULE, BGREWRITEAOF. */
 export type SaveHow = 'save' | 'bgsave' | 'schedule' | 'rewrite';
 
-/** The journal of a shard, to be replayed by its owner: files in order, each up to byte `end`. */
+/** The journal of a shard, to be replayed: files in order, each up to byte `end`. */
 export interface ReplayRequest {
   shard: number;
   files: { path: string; end: number }[];

@@ -40,10 +40,12 @@ export function acceptorHandlers(acceptor: Acceptor): MessageHandlers<FromWorker
     },
     shutdown: (message) => shutdown.request(message.request, answer(message)),
     'abort-shutdown': (message) => answer(message)(shutdown.abort() ? '+OK\r\n' : `-${ERR.NO_SHUTDOWN}\r\n`),
-    listen: async (message) => {
-      const failure = await acceptor.listeners.follow();
-      answer(message)(failure === null ? '+OK\r\n' : `-${failed(failure.setting, failure.reason)}\r\n`);
+    listen: async (message) => answer(message)(await listen(acceptor)),
+    resize: async (message) => {
+      const problem = await acceptor.pool.follow();
+      answer(message)(problem === null ? await listen(acceptor) : `-${failed('workers', problem)}\r\n`);
     },
+    'move-shard': (message) => answer(message)(acceptor.balancer.move(message.shard, message.to)),
     save: (message) => saving.save(message.how, answer(message)),
     'full-sync': ({ replica }) => acceptor.fullSyncs.add(replica),
     replicate: () => acceptor.role.follow(),
@@ -65,9 +67,21 @@ export function acceptorHandlers(acceptor: Acceptor): MessageHandlers<FromWorker
     reload: async (message) => answer(message)(await reload(acceptor, message.loadsAof)),
     // answers: the acceptor waits for them (Supervisor.next)
     ...{ ready: ignore, scanned: ignore, replayed: ignore, 'rdb-loaded': ignore, 'records-loaded': ignore },
-    ...{ 'sync-loaded': ignore, 'data-swapped': ignore },
+    ...{
+      'sync-loaded': ignore,
+      'data-swapped': ignore,
+      'rings-added': ignore,
+      'ring-checked': ignore,
+      retired: ignore,
+    },
     ...{ listening: ignore, 'listen-failed': ignore, quiet: ignore, 'subscriptions-checked': ignore, stopped: ignore },
   };
+}
+
+/** Listens as the settings say. Returns the reply of CONFIG SET. */
+async function listen({ listeners }: Acceptor): Promise<string> {
+  const failure = await listeners.follow();
+  return failure === null ? '+OK\r\n' : `-${failed(failure.setting, failure.reason)}\r\n`;
 }
 
 /** DEBUG RELOAD and LOADAOF: drops the data and loads it again. Returns the reply. */
@@ -76,9 +90,8 @@ async function reload(acceptor: Acceptor, loadsAof: boolean): Promise<string> {
   if ((access.stateBits() & LOADING_BITS) !== 0) return '-LOADING the data set is being loaded already\r\n';
   // the final snapshot would have only the keys that are loaded by then
   if (acceptor.shutdown.hasBegun) return '-ERR The server is shutting down\r\n';
-  const { workers } = memory.shared;
   const problem = await reloadJournals({
-    ...{ supervisor, access, memory: memory.journal, workers, snapshots, settings, log, loadsAof },
+    ...{ supervisor, access, memory: memory.journal, snapshots, settings, log, loadsAof },
   });
   return problem === null ? '+OK\r\n' : `-ERR ${problem}\r\n`;
 }

@@ -20,6 +20,8 @@ export function acceptorTasks(acceptor: Acceptor): PeriodicTask[] {
     { name: 'route connections', everyMs: ROUND_MS, run: () => acceptor.router.tick() },
     { name: 'prefault memory', everyMs: 100, run: () => prefaulter.tick() },
     { name: 'start journal threads that are needed', everyMs: 100, run: () => journalThreads.tick() },
+    { name: 'start and end workers', everyMs: 100, run: () => acceptor.pool.tick() },
+    { name: 'balance shards', everyMs: 1000, run: () => acceptor.balancer.tick() },
     { name: 'log long latch holds', everyMs: 100, run: () => latchHolds.tick() },
     { name: 'begin full synchronizations', everyMs: 100, run: () => fullSyncs.tick() },
     { name: 'count replicas', everyMs: 1000, run: (nowMs) => host.watch(replicaWatch.tick(nowMs)) },

@@ -49,6 +49,8 @@ import { handleMessage } from './message-handlers.ts';
 import { NewConnections } from './new-connections.ts';
 import { ClientPause } from './pause-switch.ts';
 import { runPeriodically } from './periodic-tasks.ts';
+import { ShardBalancer } from './pool/shard-balancer.ts';
+import { WorkerPool } from './pool/worker-pool.ts';
 import { createProcessMemory, type ProcessMemory } from './process-memory.ts';
 import { resumeHistory, saveHistory } from './replica/history-restart.ts';
 import { ReplicaRole } from './replica/replica-role.ts';
@@ -80,6 +82,9 @@ export class Acceptor {
   readonly clientRecords: ClientRecords;
   readonly samples: ServerSamples;
   readonly supervisor: Supervisor;
+  readonly pool: WorkerPool;
+  readonly balancer: ShardBalancer;
+  private readonly firstWorkers: readonly WorkerLink[];
   private readonly sockets: SocketPassage;
   readonly shutdown: Shutdown;
   private readonly manager: ServiceManager;
@@ -118,11 +123,12 @@ export class Acceptor {
     const dataDirectory = (this.dataDirectory = new DataDirectory(settings, log, host));
     const wanted = settings.number('shards');
     const shards = startup.step(CANNOT_LOAD, () => dataDirectory.open(wanted || availableParallelism(), wanted !== 0));
-    const workers = workerLinks.length;
+    this.firstWorkers = workerLinks;
     const memory = (this.memory = startup.step('The shared memory cannot be reserved', () =>
-      createProcessMemory(settings, settingsMemory, workers, shards, this.startedMs, host.mostShardBytes),
+      createProcessMemory(settings, settingsMemory, workerLinks.length, shards, this.startedMs, host.mostShardBytes),
     ));
     const { shared, journal } = memory;
+    const workers = shared.mostWorkers;
     this.threads = FIRST_WORKER + workers;
     const access = (this.access = new ShardAccess(shared, ACCEPTOR, this.threads));
     const users = threadUsers(memory.users, commandsNamedBy(settings.text('rename-command')), settings, access);
@@ -135,7 +141,7 @@ export class Acceptor {
     this.clientRecords = new ClientRecords(memory.clients, -1);
     const runningScripts = new RunningScripts(memory.scripts);
     this.sockets = new SocketPassage(workerLinks[0].isLocal === true ? 'transfer' : socketWay());
-    const supervisor = (this.supervisor = new Supervisor(workerLinks, {
+    const supervisor = (this.supervisor = new Supervisor({
       onMessage: (message) => handleMessage(handlers, message, host),
       onDeath: host.guard((text) => this.shutdown.die(text), undefined),
       sendSocket: (thread, worker, message) => this.sockets.send(thread, worker, message),
@@ -154,13 +160,10 @@ export class Acceptor {
       ],
     }));
     this.saving = new Saving({ host, settings, log, access, saves, journal, snapshots });
-    const ringWorkers = (): void => {
-      for (let worker = 0; worker < workers; worker++) access.ringWorker(worker);
-    };
-    this.clientPause = new ClientPause(access, ringWorkers, host);
+    this.clientPause = new ClientPause(access, () => access.ringWorkers(), host);
     this.stream = new StreamLog(memory.replication, (worker) => access.ringWorker(worker));
     this.shutdown = new Shutdown({
-      ...{ host, log, settings, access, shared, journal, supervisor },
+      ...{ host, log, settings, access, journal, supervisor },
       replicas: new ShutdownWait({ host, settings, log, stream: this.stream, clientPause: this.clientPause }),
       isBusy: () => runningScripts.isBusy(settings.number('busy-reply-threshold'), host.clock.steadyMs()),
       hasJournalThread: () => this.journalThreads.startIfNeeded(),
@@ -201,6 +204,8 @@ export class Acceptor {
       accept: host.guard((socket, port, nodePort) => this.newConnections.accept(socket, port, nodePort), undefined),
       warn: (text) => log.line('warning', text),
     });
+    this.pool = new WorkerPool(this, this.sockets, (worker) => this.newConnections.openOf(worker));
+    this.balancer = new ShardBalancer(this);
     this.replicaWatch = new ReplicaWatch(settings, access, this.stream);
     this.role = new ReplicaRole(this);
     this.failover = new Failover({
@@ -228,8 +233,7 @@ export class Acceptor {
     const staticReader = process.env['SKEIN_READER'] !== 'data' && (await readerWorks());
     if (!staticReader) log.line('notice', 'Connections are read through plain data events');
     // a socket with `data` events may hold bytes that it has read
-    this.router.canMove =
-      staticReader && this.sockets.way === 'transfer' && this.supervisor.workers[0].isLocal !== true;
+    this.router.canMove = staticReader && this.sockets.way === 'transfer' && this.firstWorkers[0].isLocal !== true;
     await this.listen();
     // after listening: if the port is taken, the pid file may be that of the other server
     startup.writePidFile();
@@ -268,7 +272,7 @@ export class Acceptor {
     newConnections.acceptAll();
     if (settings.text('replicaof') !== '') await this.role.follow();
     shutdown.noteServing();
-    const { workers, shards } = this.memory.shared;
+    const { inService: workers, ofShard: shards } = access.owners;
     log.line('notice', `${workers} workers, ${shards.length} shards, port ${mainPort(settings)}, PID: ${process.pid}`);
     const notice = NOTICES[this.sockets.way];
     if (notice !== '') log.line('notice', notice);
@@ -279,13 +283,13 @@ export class Acceptor {
   /** Recovers the journals and loads the data, which may be that of a Redis server. */
   private async load(): Promise<void> {
     const { dataDirectory, supervisor, access, snapshots, saves } = this;
-    const { shared, journal } = this.memory;
+    const { journal } = this.memory;
     try {
-      await dataDirectory.recover(supervisor, shared.workers, journal);
-      const loaded = await dataDirectory.load(supervisor, access, shared.workers);
+      await dataDirectory.recover(supervisor, access, journal);
+      const loaded = await dataDirectory.load(supervisor, access);
       saves[SAVE.loadedKeys] = loaded?.keys ?? 0;
       saves[SAVE.expiredKeys] = loaded?.expired ?? 0;
-      await dataDirectory.takeOver(supervisor, access, shared.workers, journal, snapshots);
+      await dataDirectory.takeOver(supervisor, access, journal, snapshots);
       if (dataDirectory.hasDataSet) saves[SAVE.baseBytes] = baseBytes(placeOf(this.settings), journal.shards);
     } catch (error) {
       this.startup.fail(CANNOT_LOAD, error);
@@ -330,7 +334,7 @@ export class Acceptor {
   }
 
   private async startThreads(staticReader: boolean): Promise<void> {
-    const { supervisor, memory, threads, sockets } = this;
+    const { memory, threads } = this;
     const identity: Identity = {
       pid: process.pid,
       runId: randomHex(20),
@@ -338,15 +342,9 @@ export class Acceptor {
       executablePath: process.argv[1] ?? '',
       configFile: this.loaded.configFile,
     };
-    const { workers } = memory.shared;
-    const sources = this.startup.step('Workers cannot get connections', () => sockets.prepare(workers));
-    for (const [worker, source] of sources.entries()) {
-      const place = { thread: FIRST_WORKER + worker, worker, threads, sockets: source };
-      supervisor.give({ ...memory, ...place, staticReader, movesConnections: this.router.canMove, identity });
-    }
-    const ready = supervisor.nextOfAll('ready');
+    const movesConnections = this.router.canMove;
+    const ready = this.pool.begin(this.firstWorkers, { ...memory, threads, staticReader, movesConnections, identity });
     if (this.settings.flag('appendonly')) this.journalThreads.start();
     await ready;
-    await sockets.open();
   }
 }

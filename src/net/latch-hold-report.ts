@@ -17,10 +17,10 @@ export class LatchHoldReport {
   private readonly watch: LatchWatch;
   private readonly log: (text: string) => void;
 
-  constructor(host: Host, access: ShardAccess, shared: Pick<SharedMemory, 'workers'>, log: (text: string) => void) {
+  constructor(host: Host, access: ShardAccess, shared: Pick<SharedMemory, 'mostWorkers'>, log: (text: string) => void) {
     this.host = host;
     this.access = access;
-    this.workers = shared.workers;
+    this.workers = shared.mostWorkers;
     this.watch = new LatchWatch(access.latches, access.heartbeats, FIRST_REPORT_MS);
     this.log = log;
   }

@@ -23,6 +23,7 @@ export interface NewConnectionsParts {
   access: Pick<ShardAccess, 'process' | 'heartbeats' | 'owners'>;
   /** May clients run commands without a password? */
   isOpen: () => boolean;
+  /** The most that can run. */
   workers: number;
   /** See ConnectionRouter.serving. */
   serving: () => number;
@@ -104,7 +105,7 @@ export class NewConnections {
   }
 
   /** Open connections of a worker. It counts those that have ended in 32 bits, which wrap. */
-  private openOf(worker: number): number {
+  openOf(worker: number): number {
     return (
       (this.handed[worker] - Atomics.load(this.parts.access.process, PROCESS.finished + FIRST_WORKER + worker)) | 0
     );

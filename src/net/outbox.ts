@@ -81,7 +81,7 @@ export interface OutboxParts {
   /** Runs a function in the next event loop iteration. */
   schedule: (run: () => void) => void;
   /** A sync is delayed for at most this many event loop iterations, to collect more outputs that wait for it. */
-  mostGatherTurns: number;
+  mostGatherTurns: () => number;
 }
 
 interface Staged {
@@ -302,7 +302,7 @@ export class Outbox {
    */
   private gathersMore(): boolean {
     const count = this.stagedCount + this.firstCount;
-    if (count > this.gathered && count < MOST_GATHERED && this.gatherTurns < this.parts.mostGatherTurns) {
+    if (count > this.gathered && count < MOST_GATHERED && this.gatherTurns < this.parts.mostGatherTurns()) {
       this.gathered = count;
       this.gatherTurns++;
       this.scheduleFlush();

@@ -1,7 +1,6 @@
 /** Creates all memory that the threads of the process share. */
 import { totalmem } from 'node:os';
 import { Counters } from '../../native-free-shm/counters.ts';
-import { createRingMemory } from '../../native-free-shm/ring.ts';
 import { createAclLog } from '../acl/acl-log.ts';
 import { createUsers } from '../acl/users.ts';
 import { createClientRecords } from '../admin/client-records.ts';
@@ -24,9 +23,9 @@ import { createPubsubMemory } from '../pubsub/pubsub-memory.ts';
 import { createReplicationMemory } from '../replication/replication-memory.ts';
 import { createScriptStore } from '../scripting/script-store.ts';
 import { arenaRoom, createSharedMemory } from '../shard/shared-memory.ts';
+import { mostWorkers } from '../threads/worker-count.ts';
 import { TlsStore } from './tls-store.ts';
 
-const RING_BYTES = 1 << 20;
 const MAX_CLIENT_RECORDS = 1 << 20;
 /** More parallel syncs do not make a disk faster. */
 const MAX_SYNC_LANES = 3;
@@ -34,26 +33,33 @@ const MAX_SYNC_LANES = 3;
 /** What every worker gets. */
 export type ProcessMemory = Omit<
   ThreadStart,
-  'thread' | 'worker' | 'threads' | 'staticReader' | 'movesConnections' | 'sockets' | 'identity'
+  'thread' | 'worker' | 'threads' | 'staticReader' | 'movesConnections' | 'sockets' | 'identity' | 'rings'
 >;
 
 export function createProcessMemory(
   settings: SettingsStore,
   settingsMemory: SettingsMemory,
-  workers: number,
+  firstWorkers: number,
   shards: number,
   startedMs: number,
   mostShardBytes: number,
 ): ProcessMemory {
+  const workers = mostWorkers(settings.number('max-workers'), firstWorkers);
   const arenaBytes = Math.min(arenaRoom(totalmem()), mostShardBytes);
   const databases = settings.number('databases');
   const hashKey: [number, number] = [random32() | 0, random32() | 0];
   return {
     // a replica loads the snapshot of its master into hidden databases
-    shared: createSharedMemory({ shards, workers, databases, rootCount: 2 * databases, arenaBytes, hashKey }),
+    shared: createSharedMemory({
+      ...{ shards, workers: firstWorkers, mostWorkers: workers },
+      ...{ databases, rootCount: 2 * databases, arenaBytes, hashKey },
+    }),
     settings: settingsMemory,
     journal: createJournalMemory(shards, { lanes: Math.min(shards - 1, MAX_SYNC_LANES) }),
-    clients: createClientRecords(workers, Math.min(workers * (settings.number('maxclients') + 64), MAX_CLIENT_RECORDS)),
+    clients: createClientRecords(
+      workers,
+      Math.min(firstWorkers * (settings.number('maxclients') + 64), MAX_CLIENT_RECORDS),
+    ),
     counters: new SharedArrayBuffer(Counters.bytes(COUNTER_NAMES, workers + 1)),
     commandStats: createCommandStats(COMMAND_ROOM, workers),
     errorStats: createErrorStats(workers),
@@ -73,8 +79,5 @@ export function createProcessMemory(
     topology: createTopologyMemory(),
     saves: createSaveState(startedMs),
     replication: createReplicationMemory(workers, randomHex(20), mostShardBytes),
-    rings: Array.from({ length: workers }, (_, from) =>
-      Array.from({ length: workers }, (_, to) => createRingMemory(from === to ? 1024 : RING_BYTES)),
-    ),
   };
 }

@@ -1,4 +1,5 @@
 /** What CONFIG SET does beyond storing the new value. Settings that are simply read need nothing here. */
+
 import type { Users } from '../acl/users.ts';
 import { SAVE } from '../admin/save-state.ts';
 import type { SettingsStore } from '../admin/settings-store.ts';
@@ -17,6 +18,7 @@ import type { ShardAccess } from '../shard/shard-access.ts';
 import { STATE } from '../shard/shared-memory.ts';
 import { underAllLatches } from '../threads/all-latches.ts';
 import { mostClients } from '../threads/open-files.ts';
+import { wantedWorkers } from '../threads/worker-count.ts';
 import { switchFeed } from './feed-switch.ts';
 import { hasFewReplicas } from './master/good-replicas.ts';
 import { switchRole } from './replica/role-switch.ts';
@@ -27,12 +29,15 @@ import { setDefaultPassword } from './user-settings.ts';
 /** A rewrite of the journal must end within 20 s. */
 const RETRY_MS = 2;
 const RETRIES = 10_000;
+/** File descriptors of a thread's event loop. */
+const FILES_PER_WORKER = 5;
 
 export interface SettingsTargets {
   host: Host;
   users: Users;
   settings: SettingsStore;
   access: ShardAccess;
+  mostWorkers: number;
   journal: JournalControl;
   journalMemory: JournalMemory;
   /** Words of SAVE. */
@@ -61,6 +66,7 @@ const EFFECTS: Readonly<Record<string, (targets: SettingsTargets) => string | nu
   'cluster-announce-port': listen,
   'cluster-announce-tls-port': listen,
   maxclients: checkClients,
+  workers: checkWorkers,
   appendfsync: applyPolicies,
   'shard-appendfsync': applyPolicies,
   'durability-rule': ({ settings, access, journalMemory }) =>
@@ -133,6 +139,17 @@ function checkClients({ settings, journal, clients }: SettingsTargets): string |
   const most = mostClients(clients(), journal.shards);
   if (settings.number('maxclients') <= most) return null;
   return `The operating system is not able to handle the specified number of clients, try with ${most}`;
+}
+
+/** The acceptor starts and ends the threads (pool/worker-pool.ts). */
+function checkWorkers({ settings, access, journal, clients, mostWorkers }: SettingsTargets): string | null {
+  const wanted = wantedWorkers(settings.number('workers'), mostWorkers);
+  if (wanted > mostWorkers) return `this server was started with max-workers ${mostWorkers}`;
+  const added = wanted - access.owners.running().filter((worker) => worker < wanted).length;
+  if (added === 0) return null;
+  const most = mostClients(clients(), journal.shards) - added * FILES_PER_WORKER;
+  if (settings.number('maxclients') <= most) return null;
+  return `more threads need more open files than the system allows, try with maxclients ${Math.max(most, 1)}`;
 }
 
 /** Changes when journals are synced, not which shards have one. */

@@ -23,7 +23,7 @@ import { JournalControl } from '../journal/journal-control.ts';
 import { type JournalMemory, POLICY } from '../journal/journal-memory.ts';
 import type { ShutdownRequest } from '../messages/thread-messages.ts';
 import type { ShardAccess } from '../shard/shard-access.ts';
-import { SHARD, type SharedMemory, STATE } from '../shard/shared-memory.ts';
+import { SHARD, STATE } from '../shard/shared-memory.ts';
 import { underAllLatchesSoon } from '../threads/all-latches.ts';
 import { crashReport } from '../threads/crash-report.ts';
 import { stackOf } from '../threads/source-places.ts';
@@ -42,7 +42,6 @@ export interface ShutdownParts {
   log: Log;
   settings: SettingsStore;
   access: ShardAccess;
-  shared: SharedMemory;
   journal: JournalMemory;
   supervisor: Supervisor;
   manager: ServiceManager;
@@ -67,8 +66,6 @@ export class Shutdown {
   private begun = false;
   /** Of all clients that have requested the running shutdown. */
   private readonly refusals: ((reply: string) => void)[] = [];
-  /** Resolves when all workers have stopped. */
-  private stopped: Promise<void> | null = null;
   /** SHUTDOWN FORCE: errors are ignored. */
   private forced = false;
   /** The journal thread can run the last sync. */
@@ -149,8 +146,6 @@ export class Shutdown {
     }
     this.begun = true;
     this.refusals.push(refuse);
-    // before the first await: a second request may stop the workers earlier than this one
-    this.stopped ??= supervisor.nextOfAll('stopped');
     log.line('warning', 'User requested shutdown...');
     if (!request.now && !(await replicas.wait())) return this.goOn();
     this.parts.manager.send('STOPPING=1\n');
@@ -160,7 +155,7 @@ export class Shutdown {
     this.parts.stopListening();
     await this.quiesce();
     supervisor.broadcast({ kind: 'stop', now: request.now || this.forced });
-    await this.stopped;
+    await supervisor.allStopped();
     await this.finish();
   }
 
@@ -277,12 +272,9 @@ export class Shutdown {
   }
 
   private report(error: string): void {
-    const { log, settings, access, shared, host } = this.parts;
+    const { log, settings, access, host } = this.parts;
     const isWanted = settings.flag('crash-log-enabled');
-    log.line(
-      'warning',
-      isWanted ? crashReport(error, access, shared, host.clock.wallMs()) : `=== ${error.split('\n', 1)[0]}`,
-    );
+    log.line('warning', isWanted ? crashReport(error, access, host.clock.wallMs()) : `=== ${error.split('\n', 1)[0]}`);
   }
 
   /** SIGABRT: reports, writes the journals, then aborts, so that the system can write a core dump. */

@@ -56,31 +56,36 @@ function uniqueName(): string {
 export class SocketPassage {
   readonly way: SocketWay;
   /** By worker. */
-  private sources: SocketSource[] = [];
-  private lines: DescriptorQueue[] = [];
+  private readonly sources: SocketSource[] = [];
+  private readonly lines: DescriptorQueue[] = [];
 
   constructor(way: SocketWay) {
     this.way = way;
   }
 
-  /** Returns what each worker needs to get its sockets. */
-  prepare(workers: number): SocketSource[] {
-    const { way } = this;
-    const beginning = way === 'transfer' ? '' : way === 'descriptor' ? ownFolder() : uniqueName();
-    return (this.sources = Array.from({ length: workers }, (_, worker) => ({ way, path: `${beginning}${worker}` })));
+  /**
+   * Two handles of a worker share the descriptor of its line (descriptor-line.ts). The end of the thread would close it twice, and another
+   * thread may open a file with that number in between.
+   */
+  get letsThreadsEnd(): boolean {
+    return this.way !== 'descriptor';
   }
 
-  /** Called when all workers listen to their sources, before the first `send`. */
-  async open(): Promise<void> {
+  /** Returns what a worker needs to get its sockets. */
+  prepare(worker: number): SocketSource {
+    const { way } = this;
+    const beginning = way === 'transfer' ? '' : way === 'descriptor' ? ownFolder() : uniqueName();
+    return (this.sources[worker] = { way, path: `${beginning}${worker}` });
+  }
+
+  /** Called when the worker listens to its source, before the first `send`. */
+  async open(worker: number): Promise<void> {
     if (this.way !== 'descriptor') return;
-    this.lines = await Promise.all(
-      this.sources.map(async ({ path }) => {
-        const local = net.connect(path).pause();
-        await once(local, 'connect');
-        return new DescriptorQueue(descriptorLine(local));
-      }),
-    );
-    rmSync(dirname(this.sources[0].path), { recursive: true, force: true });
+    const { path } = this.sources[worker];
+    const local = net.connect(path).pause();
+    await once(local, 'connect');
+    this.lines[worker] = new DescriptorQueue(descriptorLine(local));
+    rmSync(dirname(path), { recursive: true, force: true });
   }
 
   send(thread: WorkerLink, worker: number, message: SocketMessage): void {

@@ -15,13 +15,13 @@ const SHORTEST_MS = 5000;
 export class StuckThreads {
   private readonly watch: StallWatch;
   private readonly settings: SettingsStore;
-  private readonly workers: number;
+  private readonly isWorker: (thread: number) => boolean;
   private limitMs = SHORTEST_MS;
 
-  constructor({ latches, heartbeats }: ShardAccess, settings: SettingsStore, workers: number) {
-    this.watch = new StallWatch(latches, heartbeats, FIRST_WORKER, FIRST_WORKER + workers);
+  constructor({ latches, heartbeats, owners }: ShardAccess, settings: SettingsStore) {
+    this.isWorker = (thread) => owners.isRunning(thread - FIRST_WORKER);
+    this.watch = new StallWatch(latches, heartbeats, this.isWorker);
     this.settings = settings;
-    this.workers = workers;
   }
 
   check(steadyMs: number): void {
@@ -34,8 +34,7 @@ export class StuckThreads {
   error(): string | null {
     const thread = this.watch.stalledFor(this.limitMs);
     if (thread === 0) return null;
-    const worker = thread - FIRST_WORKER;
-    const who = worker >= 0 && worker < this.workers ? `Worker ${worker}` : `Thread ${thread}`;
+    const who = this.isWorker(thread) ? `Worker ${thread - FIRST_WORKER}` : `Thread ${thread}`;
     return `STUCK ${who} has kept clients waiting for more than ${this.limitMs} ms`;
   }
 }

@@ -58,7 +58,7 @@ export function workerContext(
     steadyMs,
     snapshotMemory: access.snapshotMemory,
     shards: shared.shards.length,
-    workers: shared.workers,
+    owners: access.owners,
     databases: shared.databases,
     thread: start.thread,
     control: worker.control,

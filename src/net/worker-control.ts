@@ -53,7 +53,7 @@ export class WorkerControl implements ServerControl {
     this.port = port;
     this.access = access;
     this.settings = settings;
-    this.stuckThreads = new StuckThreads(access, settings, start.shared.workers);
+    this.stuckThreads = new StuckThreads(access, settings);
     this.users = users;
     this.stream = stream;
     this.feed = feed;
@@ -128,6 +128,7 @@ export class WorkerControl implements ServerControl {
       settings,
       access,
       journal: new JournalControl(start.journal),
+      mostWorkers: start.shared.mostWorkers,
       journalMemory: start.journal,
       saves: new Float64Array(start.saves),
       clients: () => new ClientRecords(start.clients, -1).count(),
@@ -151,7 +152,7 @@ export class WorkerControl implements ServerControl {
     const { host, start, access } = this;
     const { wallMs } = host.clock;
     const log = new Log(process.pid, wallMs, logSink(this.settings.path('logfile'), host));
-    log.line('warning', crashReport(`worker ${start.worker}: ${text}`, access, start.shared, wallMs()));
+    log.line('warning', crashReport(`worker ${start.worker}: ${text}`, access, wallMs()));
   }
 
   /** Ends the server with a crash report: no thread can be missing (rule "half a change ends the process"). */

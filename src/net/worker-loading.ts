@@ -9,7 +9,7 @@ import type { EngineParts } from '../scripting/compiled-engine.ts';
 import type { WorkerThread } from './worker-thread.ts';
 
 export function workerLoader(worker: WorkerThread, engineParts: Omit<EngineParts, 'host'>): WorkerLoader {
-  const { access, start, control, scripting, settings, server, timing } = worker;
+  const { access, control, scripting, settings, server, timing } = worker;
   const nowMs = worker.host.clock.wallMs;
   return new WorkerLoader({
     host: worker.host,
@@ -19,7 +19,6 @@ export function workerLoader(worker: WorkerThread, engineParts: Omit<EngineParts
     fail: (error) => control.die(error),
     makeExecutor: () => replayExecutor(worker),
     makeScripts: (executor) => new RecordedScripts({ server, executor, engineParts, timing, nowMs }),
-    owns: (shard) => access.owners.ofShard[shard] === start.worker,
     library: (code) => scripting.storeLibrary(Buffer.from(code, 'latin1')),
     delayMicros: () => settings.number('key-load-delay'),
   });

@@ -4,6 +4,7 @@ import type { Server, Socket } from 'node:net';
 import type { ToWorker } from '../messages/thread-messages.ts';
 import { listenUnix } from './listener.ts';
 import type { MessageHandlers } from './message-handlers.ts';
+import { endIfIdle } from './pool/worker-end.ts';
 import { swapData } from './replica/data-swap.ts';
 import type { WorkerThread } from './worker-thread.ts';
 
@@ -55,7 +56,7 @@ export function workerHandlers(worker: WorkerThread): MessageHandlers<ToWorker> 
     },
     scan: ({ order }) => loader.scan(order),
     replay: (request) => loader.replay(request),
-    'load-rdb': ({ path, keepsExpired, sumShare }) => loader.loadRdb(path, keepsExpired, sumShare),
+    'load-rdb': ({ path, keepsExpired, share, sumShare }) => loader.loadRdb(path, keepsExpired, share, sumShare),
     'load-records': (request) => loader.loadRecords(request),
     answer: ({ session, reply }) => {
       control.answered(session, reply);
@@ -77,6 +78,12 @@ export function workerHandlers(worker: WorkerThread): MessageHandlers<ToWorker> 
       clients.closeUnentitled();
       control.send({ kind: 'subscriptions-checked' });
     },
+    'add-rings': ({ rings }) => {
+      worker.rings.add(rings);
+      control.send({ kind: 'rings-added' });
+    },
+    'check-ring': ({ to }) => control.send({ kind: 'ring-checked', isEmpty: dispatcher.transport.isDelivered(to) }),
+    retire: () => endIfIdle(worker),
     stop: ({ now }) => {
       hurried = hurried || now;
       if (stopping) return;

@@ -11,6 +11,8 @@ import type { WorkerThread } from './worker-thread.ts';
 export function workerTasks(worker: WorkerThread): PeriodicTask[] {
   const { settings, slowScripts, dispatcher, evictor, cleanup, pushes, clients, counters, scripting, feeds } = worker;
   const maintenance = shardMaintenance(worker);
+  // of earlier threads with this worker's number
+  const earlierBusyMs = counters[COUNTER.busyMs];
   return [
     {
       name: 'maintain shards: expire keys, rehash tables, free memory',
@@ -52,7 +54,7 @@ export function workerTasks(worker: WorkerThread): PeriodicTask[] {
         return settings.number('http-port') === 0 ? Number.POSITIVE_INFINITY : 1000;
       },
       run: () => {
-        counters[COUNTER.busyMs] = performance.eventLoopUtilization().active;
+        counters[COUNTER.busyMs] = earlierBusyMs + performance.eventLoopUtilization().active;
       },
     },
     {

@@ -2,7 +2,6 @@
 import type { Socket } from 'node:net';
 import { Counters } from '../../native-free-shm/counters.ts';
 import { DeferredCleanup } from '../../native-free-shm/deferred-cleanup.ts';
-import { RingReader, RingWriter } from '../../native-free-shm/ring.ts';
 import { CLIENT_FLAG, ClientRecords } from '../admin/client-records.ts';
 import { LatencyEvents } from '../admin/latency-events.ts';
 import { COUNTER_NAMES } from '../admin/server-counters.ts';
@@ -27,7 +26,7 @@ import { CompiledEngine } from '../scripting/compiled-engine.ts';
 import { ScriptRuntime } from '../scripting/script-runtime.ts';
 import { ScriptStore } from '../scripting/script-store.ts';
 import { ShardAccess } from '../shard/shard-access.ts';
-import { FIRST_WORKER, NOTIFY, PROCESS } from '../shard/shared-memory.ts';
+import { NOTIFY, PROCESS } from '../shard/shared-memory.ts';
 import { ClientMemory } from './client-memory.ts';
 import { commandsNamedBy } from './command-names.ts';
 import type { ConnectionThread } from './connection.ts';
@@ -39,6 +38,7 @@ import { ReplicaFeeds } from './master/replica-feeds.ts';
 import { handleMessage } from './message-handlers.ts';
 import { Outbox } from './outbox.ts';
 import { runPeriodically } from './periodic-tasks.ts';
+import { RingEnds } from './pool/worker-rings.ts';
 import { MasterLink } from './replica/master-link.ts';
 import { endRest, Rest } from './rest.ts';
 import { LoadMeter } from './routing/load-meter.ts';
@@ -56,8 +56,6 @@ import { workerHandlers } from './worker-messages.ts';
 import { copySettings } from './worker-settings.ts';
 import { workerTasks } from './worker-tasks.ts';
 
-/** Rings fragment messages; this is the longest value and its frame. */
-const MAX_RING_MESSAGE_BYTES = 1 << 30;
 const LONGEST_TIMER_MS = 2 ** 30;
 /**
  * Event loop iterations for which a worker collects outputs before it syncs, measured. Several workers collect for each other, so each
@@ -71,6 +69,7 @@ export class WorkerThread implements ConnectionThread {
   readonly start: ThreadStart;
   readonly access: ShardAccess;
   readonly doorbell;
+  readonly rings: RingEnds;
   readonly settings: SettingsStore;
   readonly commands: CommandTable;
   readonly allCounters;
@@ -120,9 +119,10 @@ export class WorkerThread implements ConnectionThread {
     const { shared, worker, thread } = start;
     const access = (this.access = new ShardAccess(shared, thread, start.threads));
     this.doorbell = access.doorbells[thread];
+    this.rings = new RingEnds(worker, access, start.rings);
     const settings = (this.settings = new SettingsStore(start.settings));
     const commands = (this.commands = commandsNamedBy(settings.text('rename-command')));
-    this.allCounters = new Counters(start.counters, COUNTER_NAMES, shared.workers + 1);
+    this.allCounters = new Counters(start.counters, COUNTER_NAMES, shared.mostWorkers + 1);
     this.counters = this.allCounters.own(worker);
     this.latency = new LatencyMonitor(new LatencyEvents(start.latencyEvents), host.clock);
     const durability = (this.durability = new WorkerDurability(start.journal, access, thread, (ms) =>
@@ -150,7 +150,7 @@ export class WorkerThread implements ConnectionThread {
         interests: access.interestTables(shared, this.clientRecords.watchWords),
       },
       replication: this.replication,
-      ...{ pushes: this.pushes, scripting: this.scripting, cleanup: this.cleanup, rings: this.makeRings() },
+      ...{ pushes: this.pushes, scripting: this.scripting, cleanup: this.cleanup, rings: this.rings },
       facts: {
         stateBits: () => access.stateBits() | durability.stateBits() | this.slowScripts.bits,
         diskErrorText: () => durability.control.diskErrorText(),
@@ -183,7 +183,7 @@ export class WorkerThread implements ConnectionThread {
       ...{ reply: this.reply, batch: executor.batch, ctx: executor.ctx, journals: durability.journals, durability },
       unsaved: () => this.unsaved(),
       schedule: host.soon,
-      mostGatherTurns: shared.workers === 1 ? GATHER_TURNS_ALONE : GATHER_TURNS,
+      mostGatherTurns: () => (access.owners.inService === 1 ? GATHER_TURNS_ALONE : GATHER_TURNS),
     });
     const finished = (): void => void Atomics.add(access.process, PROCESS.finished + thread, 1);
     this.loadMeter = new LoadMeter(this.counters);
@@ -239,27 +239,12 @@ export class WorkerThread implements ConnectionThread {
     receiveSockets(this.start.sockets, this.onMessage).then(() => this.control.send({ kind: 'ready' }));
   }
 
-  private makeRings(): WorkerParts['rings'] {
-    const { rings, worker } = this.start;
-    const bells = this.access.doorbells;
-    return {
-      worker,
-      to: rings[worker].map((memory, to) =>
-        to === worker ? null : new RingWriter(memory, bells[FIRST_WORKER + to], MAX_RING_MESSAGE_BYTES),
-      ),
-      from: rings.map((row, from) =>
-        from === worker ? null : new RingReader(row[worker], bells[FIRST_WORKER + from], MAX_RING_MESSAGE_BYTES),
-      ),
-      ringSelf: () => this.doorbell.ring(),
-    };
-  }
-
   private makePushHub(): PushHub {
     const { start, access, clientRecords } = this;
     return new PushHub({
       memory: start.pubsub,
       worker: start.worker,
-      workers: start.shared.workers,
+      workers: start.shared.mostWorkers,
       hashKey: start.shared.hashKey,
       ringWorker: (worker) => access.ringWorker(worker),
       isOpen: (record, id) => {

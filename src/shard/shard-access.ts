@@ -121,10 +121,14 @@ export class ShardAccess {
   }
 
   /** Resumes writes that wait for snapshot memory, if there is room again. Call after freeing such memory. */
-  admitWrites(workers: number): void {
+  admitWrites(): void {
     if ((this.stateBits() & STATE.snapshotFull) === 0 || !this.snapshotMemory.hasRoom()) return;
     this.setState(STATE.snapshotFull, false);
-    for (let worker = 0; worker < workers; worker++) this.ringWorker(worker);
+    this.ringWorkers();
+  }
+
+  ringWorkers(): void {
+    for (const worker of this.owners.running()) this.ringWorker(worker);
   }
 
   ringWorker(worker: number): void {

@@ -11,13 +11,16 @@
 const EPOCH = 0;
 const IN_SERVICE = 1;
 const MOVES = 2;
-const FIRST_OWNER = 16;
+/** One word per worker: 1 while its thread runs. */
+const RUNNING = 16;
+const FIRST_OWNER = RUNNING + 64;
 
 /** At the start the shards go to the workers in turn. */
 export function createShardOwners(shards: number, workers: number): SharedArrayBuffer {
   const memory = new SharedArrayBuffer((FIRST_OWNER + shards) * 4);
   const words = new Int32Array(memory);
   words[IN_SERVICE] = workers;
+  words.fill(1, RUNNING, RUNNING + workers);
   for (let shard = 0; shard < shards; shard++) words[FIRST_OWNER + shard] = shard % workers;
   return memory;
 }
@@ -44,6 +47,21 @@ export class ShardOwners {
   /** How often a shard has changed its owner. */
   get moves(): number {
     return this.words[MOVES];
+  }
+
+  isRunning(worker: number): boolean {
+    return worker >= 0 && this.words[RUNNING + worker] === 1;
+  }
+
+  /** The workers in service, then those that retire. */
+  running(): number[] {
+    const workers = [];
+    for (let worker = 0; worker < FIRST_OWNER - RUNNING; worker++) if (this.isRunning(worker)) workers.push(worker);
+    return workers;
+  }
+
+  setRunning(worker: number, runs: boolean): void {
+    Atomics.store(this.words, RUNNING + worker, Number(runs));
   }
 
   /** Sets the owner of each shard and the number of workers in service. */

@@ -191,7 +191,8 @@ export interface SharedMemory {
   shards: ShardMemory[];
   /** Key of the keyspace hash. */
   hashKey: [number, number];
-  workers: number;
+  /** Memory with a place per worker has this many. `owners` says which of them run. */
+  mostWorkers: number;
   databases: number;
   /** The shard of each hash slot, one byte per slot. */
   slots: SharedArrayBuffer;
@@ -208,7 +209,10 @@ export function arenaRoom(memoryBytes: number): number {
 
 export interface SharedMemoryOptions {
   shards: number;
+  /** At the start. */
   workers: number;
+  /** Without it no more workers can start. */
+  mostWorkers?: number;
   /** Databases that clients can select. */
   databases: number;
   /** Databases that exist, hidden ones included (keyspace.ts); without it as many as clients can select. */
@@ -234,7 +238,7 @@ export function createSharedMemory(options: SharedMemoryOptions): SharedMemory {
     process: new SharedArrayBuffer(PROCESS_WORDS * 4),
     shards,
     hashKey: options.hashKey,
-    workers: options.workers,
+    mostWorkers: options.mostWorkers ?? options.workers,
     databases: options.databases,
     slots: createSlotMap(options.shards),
     owners: createShardOwners(options.shards, options.workers),

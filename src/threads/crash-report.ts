@@ -1,23 +1,19 @@
 /** The log entry for a process that ends because of a bug or a signal. */
 import type { ShardAccess } from '../shard/shard-access.ts';
-import { FIRST_WORKER, type SharedMemory } from '../shard/shared-memory.ts';
+import { FIRST_WORKER } from '../shard/shared-memory.ts';
 
 /**
  * `error`: what happened, followed by the stack of the thread in which it happened, if known. Node.js shows no thread the stack of another
  * one.
  */
-export function crashReport(
-  error: string,
-  access: ShardAccess,
-  shared: Pick<SharedMemory, 'workers'>,
-  nowMs: number,
-): string {
+export function crashReport(error: string, access: ShardAccess, nowMs: number): string {
   const [what, ...stack] = error.split('\n');
-  const threads = Array.from(
-    { length: shared.workers },
-    (_, worker) =>
-      `worker ${worker}: last event loop iteration ${access.heartbeats.ageMs(FIRST_WORKER + worker, nowMs)} ms ago`,
-  );
+  const threads = access.owners
+    .running()
+    .map(
+      (worker) =>
+        `worker ${worker}: last event loop iteration ${access.heartbeats.ageMs(FIRST_WORKER + worker, nowMs)} ms ago`,
+    );
   const held = access.latches.flatMap((latch, shard) =>
     latch.holder() === 0 ? [] : [`shard ${shard}: latch held by thread ${latch.holder()}`],
   );

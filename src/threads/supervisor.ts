@@ -28,43 +28,64 @@ export interface WorkerLink {
   on(event: 'exit', listener: (code: number) => void): unknown;
 }
 
-interface Expected {
-  matches: (message: FromWorker, worker: number) => boolean;
-  resolve: (message: FromWorker) => void;
+interface RunningWorker {
+  link: WorkerLink;
+  /** It has answered `stop`, or has retired. */
+  stopped: Promise<unknown>;
+  exited: Promise<unknown>;
 }
 
-/** Starts the workers' threads. They load their modules while the acceptor loads its own, and wait for their memory (`give`). */
-export function startWorkerThreads(workers: number): Worker[] {
-  const file = moduleUrl('../../workers/shard', import.meta.url, import.meta.filename);
-  return Array.from(
-    { length: workers },
-    (_, worker) =>
-      new Worker(file, {
-        name: `skein-worker-${worker}`,
-        trackUnmanagedFds: false, // one thread may close a file that another opened
-        resourceLimits: { stackSizeMb: STACK_MB },
-      }),
-  );
+interface Expected {
+  worker: number;
+  matches: (message: FromWorker) => boolean;
+  /** Null: the worker has retired. */
+  resolve: (message: FromWorker | null) => void;
+}
+
+/** Starts a worker's thread. It loads its modules, and waits for its memory (`Supervisor.start`). */
+export function startWorkerThread(worker: number): Worker {
+  return new Worker(moduleUrl('../../workers/shard', import.meta.url, import.meta.filename), {
+    name: `skein-worker-${worker}`,
+    trackUnmanagedFds: false, // one thread may close a file that another opened
+    resourceLimits: { stackSizeMb: STACK_MB },
+  });
 }
 
 export class Supervisor {
-  readonly workers: readonly WorkerLink[];
+  /** The workers that are ready and have not retired, by number. */
+  private readonly workers = new Map<number, RunningWorker>();
   private readonly parts: SupervisorParts;
   private readonly expected = new Set<Expected>();
   private journalMayEnd = false;
 
-  constructor(workers: readonly WorkerLink[], parts: SupervisorParts) {
-    this.workers = workers;
+  constructor(parts: SupervisorParts) {
     this.parts = parts;
-    for (const [i, worker] of workers.entries()) {
-      worker.on('message', (message: FromWorker) => this.dispatch(message, i));
-      this.watch(worker, `worker ${i}`, () => false);
-    }
   }
 
-  /** Sends a worker the memory to start with; it answers `ready`. */
-  give(start: ThreadStart): void {
-    this.workers[start.worker].postMessage(start);
+  /** Sends a worker its memory, and returns when it is ready. Rejects if the thread fails before: it has not used the data then. */
+  start(link: WorkerLink, start: ThreadStart): Promise<void> {
+    const { worker } = start;
+    const exited = new Promise((resolve) => link.on('exit', resolve));
+    return new Promise((resolve, reject) => {
+      link.on('error', reject);
+      exited.then((code) => reject(new Error(`worker ${worker} ended with code ${code}`)));
+      link.on('message', (message: FromWorker) => {
+        if (message.kind !== 'ready') return this.dispatch(message, worker);
+        this.workers.set(worker, { link, exited, stopped: this.nextOrNull(worker, 'stopped') });
+        this.watch(link, `worker ${worker}`, () => this.workers.get(worker)?.link !== link);
+        resolve();
+      });
+      link.postMessage(start);
+    });
+  }
+
+  /** Asks a worker to end its thread. True: the thread has ended. False: it has work left. */
+  async retire(worker: number): Promise<boolean> {
+    const { link, exited } = this.workers.get(worker)!;
+    link.postMessage({ kind: 'retire' });
+    const { ends } = await this.next(worker, 'retired');
+    if (ends) await exited;
+    return ends;
   }
 
   /** Watches a journal thread, which may end with code 0 after `expectJournalEnd`. */
@@ -72,7 +93,7 @@ export class Supervisor {
     this.watch(worker, name, () => this.journalMayEnd);
   }
 
-  /** Reports the death of a thread at any time, even during a shutdown: workers run until the process ends. */
+  /** Reports the death of a thread at any time, even during a shutdown. */
   private watch(worker: WorkerLink, name: string, mayEnd: () => boolean): void {
     worker.on('error', (error: unknown) => this.parts.onDeath(`${name} failed: ${stackOf(error)}`));
     worker.on('exit', (code) => {
@@ -84,38 +105,63 @@ export class Supervisor {
     this.journalMayEnd = true;
   }
 
-  /** `handles`: those of open connections in the message. */
+  /**
+   * `handles`: those of open connections in the message. A worker that has retired gets nothing: an answer for a client that has gone may
+   * come that late.
+   */
   send(worker: number, message: ToWorker, handles?: object[]): void {
-    if ('socket' in message) this.parts.sendSocket(this.workers[worker], worker, message);
-    else this.workers[worker].postMessage(message, handles as ArrayBuffer[] | undefined);
+    const link = this.workers.get(worker)?.link;
+    if ('socket' in message) this.parts.sendSocket(link!, worker, message);
+    else link?.postMessage(message, handles as ArrayBuffer[] | undefined);
   }
 
   broadcast(message: ToWorker): void {
-    for (let worker = 0; worker < this.workers.length; worker++) this.send(worker, message);
+    for (const worker of this.workers.keys()) this.send(worker, message);
   }
 
-  /** Waits for the next message of a kind from one worker. */
-  next<K extends Kind>(worker: number, kind: K, condition: (message: Of<K>) => boolean = () => true): Promise<Of<K>> {
+  /** Waits for the next message of a kind from one worker, which must not retire meanwhile. */
+  async next<K extends Kind>(worker: number, kind: K, condition?: (message: Of<K>) => boolean): Promise<Of<K>> {
+    const message = await this.nextOrNull(worker, kind, condition);
+    if (message === null) throw new Error(`worker ${worker} has retired without the answer ${kind}`);
+    return message;
+  }
+
+  /** Waits for a message of a kind from every worker, except for those that retire meanwhile. */
+  async nextOfAll<K extends Kind>(kind: K): Promise<Of<K>[]> {
+    const messages = await Promise.all(Array.from(this.workers.keys(), (worker) => this.nextOrNull(worker, kind)));
+    return messages.filter((message) => message !== null);
+  }
+
+  /** Waits until every worker has answered `stop`. It may have done so earlier, for another request. */
+  async allStopped(): Promise<void> {
+    await Promise.all(Array.from(this.workers.values(), ({ stopped }) => stopped));
+  }
+
+  private nextOrNull<K extends Kind>(
+    worker: number,
+    kind: K,
+    condition: (message: Of<K>) => boolean = () => true,
+  ): Promise<Of<K> | null> {
     return new Promise((resolve) => {
       this.expected.add({
-        matches: (message, from) => from === worker && message.kind === kind && condition(message as Of<K>),
-        resolve: (message) => resolve(message as Of<K>),
+        worker,
+        matches: (message) => message.kind === kind && condition(message as Of<K>),
+        resolve: (message) => resolve(message as Of<K> | null),
       });
     });
   }
 
-  /** Waits for a message of a kind from every worker. */
-  async nextOfAll(kind: Kind): Promise<void> {
-    await Promise.all(this.workers.map((_, worker) => this.next(worker, kind)));
+  private dispatch(message: FromWorker, worker: number): void {
+    const waiter = [...this.expected].find((one) => one.worker === worker && one.matches(message));
+    if (waiter === undefined) return this.parts.onMessage(message);
+    this.expected.delete(waiter);
+    waiter.resolve(message);
+    // at once: the event `exit` may come before any promise continues
+    if (message.kind === 'retired' && message.ends) this.forget(worker);
   }
 
-  private dispatch(message: FromWorker, worker: number): void {
-    for (const one of this.expected) {
-      if (!one.matches(message, worker)) continue;
-      this.expected.delete(one);
-      one.resolve(message);
-      return;
-    }
-    this.parts.onMessage(message);
+  private forget(worker: number): void {
+    this.workers.delete(worker);
+    for (const one of this.expected) if (one.worker === worker && this.expected.delete(one)) one.resolve(null);
   }
 }

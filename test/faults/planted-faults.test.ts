@@ -87,9 +87,8 @@ const ANSWERED_TOO_EARLY: Plant[] = [
   },
   {
     file: DISPATCHER,
-    text: 'if (!this.forwarded.forward(session, command, args, this.ownerOf[shard])) this.waiting.add(session, command, args);',
-    replacement:
-      'if (!this.forwarded.forward(session, command, args, this.ownerOf[shard])) this.waiting.add(session, command, args); if (!session.parked) return ANSWERED;',
+    text: 'args, owner))\n      this.waiting.add(session, command, args);',
+    replacement: 'args, owner)) this.waiting.add(session, command, args); if (!session.parked) return ANSWERED;',
   },
 ];
 

@@ -100,7 +100,7 @@ test('a beat clears the task', () => {
 
 test('a thread without beats has stalled, until its next beat', () => {
   const { heartbeats, watched } = setUp();
-  const watch = new StallWatch(watched, heartbeats, HOLDER, HOLDER + 1);
+  const watch = new StallWatch(watched, heartbeats, (thread) => thread === HOLDER);
   for (let ms = 0; ms < 5000; ms += 500) watch.check(ms);
   expect(watch.stalledFor(5000)).toBe(0);
   watch.check(5000);
@@ -111,7 +111,7 @@ test('a thread without beats has stalled, until its next beat', () => {
 
 test('a slow thread has not stalled, nor has one in a process that was stopped', () => {
   const { heartbeats, held, watched } = setUp();
-  const watch = new StallWatch(watched, heartbeats, HOLDER, HOLDER + 1);
+  const watch = new StallWatch(watched, heartbeats, (thread) => thread === HOLDER);
   held[0].tryAcquire();
   for (let ms = 0; ms <= 40_000; ms += 500) {
     if (ms % 4000 === 0) heartbeats.beat(HOLDER, ms);
@@ -124,7 +124,7 @@ test('a slow thread has not stalled, nor has one in a process that was stopped',
 
 test('a thread that need not beat has stalled only while it holds a latch', () => {
   const { heartbeats, held, watched } = setUp();
-  const watch = new StallWatch(watched, heartbeats, 0, 0);
+  const watch = new StallWatch(watched, heartbeats, () => false);
   for (let ms = 0; ms < 10_000; ms += 500) watch.check(ms);
   held[0].tryAcquire();
   expect(watch.stalledFor(5000)).toBe(0);

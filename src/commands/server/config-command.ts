@@ -33,10 +33,10 @@ export function configSetCommand(session: Session, args: Args, reply: ReplyWrite
       session.isExecuting
         ? session.deferSettings(names)
         : control.settingsChanged(names.filter((name) => !opensSockets(name))),
-    listen: (undo) => {
-      // the acceptor listens; EXEC cannot wait for it
+    askAcceptor: (kind, undo) => {
+      // EXEC cannot wait for the acceptor
       isAnsweredLater = !session.isExecuting;
-      if (isAnsweredLater) control.ask(session, { kind: 'listen' }, undo);
+      if (isAnsweredLater) control.ask(session, { kind }, undo);
     },
   });
   if (error !== null) reply.error(error);

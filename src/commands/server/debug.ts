@@ -68,6 +68,13 @@ export function debugReload(session: Session, isLoadAof: boolean): void {
   session.server.control.ask(session, { kind: 'reload', loadsAof: isLoadAof });
 }
 
+export function debugMoveShard(session: Session, args: Args, reply: ReplyWriter): void {
+  if (args.count !== 4) return reply.error(wrongFormError(args, 'DEBUG'));
+  const [shard, to] = [2, 3].map((arg) => parseInteger(args.buf, args.starts[arg], args.ends[arg]));
+  if (Number.isNaN(shard + to)) return reply.error(ERR.NOT_INTEGER);
+  session.server.control.ask(session, { kind: 'move-shard', shard, to });
+}
+
 export function debugLog(session: Session, args: Args, reply: ReplyWriter): void {
   if (args.count !== 3) return reply.error(wrongFormError(args, 'DEBUG'));
   session.server.control.log(`DEBUG LOG: ${args.bytes(2).toString()}`);
@@ -132,6 +139,8 @@ export function debugHelp(_session: Session, _args: Args, reply: ReplyWriter): v
     '    The same as RELOAD.',
     'LOG <text>',
     '    Write a line into the log.',
+    'MOVE-SHARD <shard> <worker>',
+    '    Give a shard to another worker.',
     'OBJECT <key>',
     '    Internal facts about a key.',
     'PANIC',

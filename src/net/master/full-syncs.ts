@@ -15,6 +15,10 @@ export class FullSyncs {
     this.parts = parts;
   }
 
+  get isRunning(): boolean {
+    return this.running !== null;
+  }
+
   add(replica: WaitingReplica): void {
     this.waiting.push({ ...replica, sinceMs: this.parts.host.clock.steadyMs() });
     this.tick();

@@ -2,24 +2,20 @@
 import { statSync } from 'node:fs';
 import { BroadcastPipe } from '../../../native-free-shm/broadcast-pipe.ts';
 import { sumOfLoads } from '../../data-set/load-requests.ts';
-import type { SyncLoaded, SyncSource } from '../../messages/sync-messages.ts';
+import { loadingWorkers } from '../../data-set/load-shares.ts';
+import type { LoadShare, SyncLoaded, SyncSource } from '../../messages/sync-messages.ts';
 import { DamageError } from '../../persistence/damage.ts';
 import { UNSUMMED } from '../../persistence/rdb-input.ts';
 import { beginShardLoad } from '../../shard/load-progress.ts';
-import type { SharedMemory } from '../../shard/shared-memory.ts';
 import type { Acceptor } from '../acceptor.ts';
-
-/** The number of workers that own shards. */
-export function loadingWorkers({ workers, shards }: SharedMemory): number {
-  return Math.min(workers, shards.length);
-}
 
 /** Returns when no worker loads any more. */
 export async function loadHidden(acceptor: Acceptor, source: SyncSource): Promise<SyncLoaded> {
   const { shared } = acceptor.memory;
-  const outcomes = await Promise.all(
-    Array.from({ length: loadingWorkers(shared) }, (_, worker) => loadBy(acceptor, source, worker)),
-  );
+  const of = loadingWorkers(acceptor.access);
+  // the pipe has a place for each worker that could run
+  if (typeof source !== 'string') new BroadcastPipe(source).removeAll(of);
+  const outcomes = await Promise.all(Array.from({ length: of }, (_, part) => loadBy(acceptor, source, { part, of })));
   const failures = outcomes.filter((outcome) => 'problem' in outcome);
   if (failures.length > 0) return failures.find(({ cause }) => cause !== 'cut') ?? failures[0];
   const parts = outcomes.filter((outcome) => 'loaded' in outcome);
@@ -37,20 +33,20 @@ export async function loadHidden(acceptor: Acceptor, source: SyncSource): Promis
   }
 }
 
-async function loadBy(acceptor: Acceptor, source: SyncSource, worker: number): Promise<SyncLoaded> {
-  const { host, settings, supervisor, access, memory } = acceptor;
-  const workers = loadingWorkers(memory.shared);
+async function loadBy(acceptor: Acceptor, source: SyncSource, share: LoadShare): Promise<SyncLoaded> {
+  const { host, settings, supervisor, access } = acceptor;
+  const worker = share.part;
   const bytes = typeof source === 'string' ? statSync(source, { throwIfNoEntry: false })?.size : 0;
   beginShardLoad(access.headers[worker], host.clock.wallMs(), bytes ?? 0);
-  const sumShare = settings.flag('rdbchecksum') ? { part: worker, of: workers } : UNSUMMED;
+  const sumShare = settings.flag('rdbchecksum') ? share : UNSUMMED;
   const freesFirst = !settings.flag('replica-lazy-flush');
   const done = supervisor.next(worker, 'sync-loaded');
-  supervisor.send(worker, { kind: 'load-sync', source, reader: worker, sumShare, freesFirst });
+  supervisor.send(worker, { kind: 'load-sync', source, share, sumShare, freesFirst });
   const { outcome } = await done;
   if ('problem' in outcome && typeof source !== 'string') {
     // the others would wait for bytes that have no room in the pipe
     new BroadcastPipe(source).removeAll();
-    for (let other = 0; other < workers; other++) access.ringWorker(other);
+    access.ringWorkers();
   }
   return outcome;
 }

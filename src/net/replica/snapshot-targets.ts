@@ -5,7 +5,6 @@ import { mainPort } from '../../admin/listeners.ts';
 import { closeQuietly, OPEN, removeQuietly, systemFiles, writeAllParts } from '../../env/files.ts';
 import type { SyncSource } from '../../messages/sync-messages.ts';
 import type { WorkerThread } from '../worker-thread.ts';
-import { loadingWorkers } from './hidden-load.ts';
 import { LinkError } from './master-socket.ts';
 
 const PIPE_BYTES = 4 * 2 ** 20;
@@ -47,7 +46,7 @@ export class SnapshotTargets {
 
   private openPipe(load: Load): SnapshotTarget {
     const { access, start } = this.worker;
-    const readers = loadingWorkers(start.shared);
+    const readers = Math.min(start.shared.mostWorkers, start.shared.shards.length);
     this.pipe ??= createPipeMemory(readers, PIPE_BYTES);
     const pipe = new BroadcastPipe(this.pipe);
     let unannounced = 0;

@@ -125,6 +125,6 @@ export class SyncRun {
     });
     if (this.order.keepsOld || !this.hasJournal || shutdown.hasBegun) return;
     log.line('notice', 'MASTER <-> REPLICA sync: Loading the old data from the journal');
-    await replayOpenJournals(settings, memory.journal, { supervisor, access, log, workers: memory.shared.workers });
+    await replayOpenJournals(settings, memory.journal, { supervisor, access, log });
   }
 }

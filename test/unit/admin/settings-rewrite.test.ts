@@ -27,7 +27,7 @@ function changed(text: string, pairs: [string, string][]): SettingValues {
     loading: false,
     directory: (_base: string, path: string) => path,
     apply: () => null,
-    listen() {},
+    askAcceptor() {},
   };
   expect(configSet(store, pairs, context)).toBe(null);
   return store.all();

@@ -145,7 +145,7 @@ describeWith([STOCK.program], 'settings against stock', () => {
       loading: false,
       directory: (_base, path) => path,
       apply: () => null,
-      listen() {},
+      askAcceptor() {},
     });
   const stockSet = async (pairs: [string, string][]): Promise<string | null> => {
     const reply = await client.call('CONFIG', 'SET', ...pairs.flat());

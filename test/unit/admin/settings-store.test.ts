@@ -16,7 +16,7 @@ function context(parts: Partial<ConfigSetContext> = {}): ConfigSetContext {
     loading: false,
     directory: (_base, path) => path,
     apply: () => null,
-    listen() {},
+    askAcceptor() {},
     ...parts,
   };
 }
@@ -202,8 +202,8 @@ describe('CONFIG SET and GET', () => {
     expect(configSet(fresh(), [['appendonly', 'yes']], context({ loading: true }))).toBe(
       'LOADING Redis is loading the dataset in memory',
     );
-    expect(configSet(fresh(), [['Workers', '2']], context())).toBe(
-      "ERR CONFIG SET failed (possibly related to argument 'Workers') - can't set immutable config",
+    expect(configSet(fresh(), [['Shards', '2']], context())).toBe(
+      "ERR CONFIG SET failed (possibly related to argument 'Shards') - can't set immutable config",
     );
   });
 

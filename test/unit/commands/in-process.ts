@@ -301,7 +301,7 @@ export class InProcess {
       saves: new Float64Array(createSaveState(this.nowMs)),
       snapshotMemory: access.snapshotMemory,
       shards,
-      workers: 1,
+      owners: access.owners,
       databases: shared.databases,
       thread: FIRST_WORKER,
       startedMs: this.nowMs,

@@ -106,7 +106,7 @@ class World {
       },
       unsaved: () => Buffer.alloc(0),
       schedule: (run) => setImmediate(run),
-      mostGatherTurns: 0,
+      mostGatherTurns: () => 0,
     });
     const thread: ConnectionThread = {
       host: processHost,

@@ -88,7 +88,7 @@ class World {
         this.turns++;
         setImmediate(run);
       },
-      mostGatherTurns: 2,
+      mostGatherTurns: () => 2,
     });
   }
 
