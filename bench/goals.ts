@@ -101,6 +101,7 @@ const GOALS: readonly Goal[] = [
   { work: 'appendfsync always, 50 clients', atLeast: 1.3, persistence: 'always', run: benchmark('set', 30_000) },
   { work: 'PUBLISH to one subscriber, -P 16', atLeast: 1, run: publish },
   { work: 'BLPOP hand-over, p50', atMost: 1.2, run: blpop },
+  { work: 'BLPOP hand-over, p50, other worker', atMost: 1.2, settings: { 'connection-routing': 'even' }, run: blpop },
   { work: 'ZRANGE of 10, -P 1', atLeast: 1, fill: fillTypes, run: benchmark('zrange-10', 50_000) },
   { work: 'XREADGROUP -P 1', atLeast: 1, fill: fillTypes, run: readGroup },
 ];

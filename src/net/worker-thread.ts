@@ -106,6 +106,7 @@ export class WorkerThread implements ConnectionThread {
   readonly masterLink: MasterLink | null;
   readonly loader;
   private readonly onMessage: (message: ToWorker) => void;
+  private deliversSoon = false;
   /** Ends the rest of the periodic tasks. */
   private wakeTasks: () => void = () => {};
 
@@ -246,7 +247,7 @@ export class WorkerThread implements ConnectionThread {
       worker: start.worker,
       workers: start.shared.mostWorkers,
       hashKey: start.shared.hashKey,
-      ringWorker: (worker) => access.ringWorker(worker),
+      ringWorker: (worker) => (worker === start.worker ? this.deliverSoon() : access.ringWorker(worker)),
       isOpen: (record, id) => {
         const info = clientRecords.read(record);
         return info?.id === id && (info.flags & CLIENT_FLAG.closing) === 0;
@@ -304,6 +305,18 @@ export class WorkerThread implements ConnectionThread {
   }
 
   // ---- event loop
+
+  /** For this worker's own subscribers. Its doorbell would cost as much as waking another thread. */
+  private deliverSoon(): void {
+    if (!this.deliversSoon) this.host.soon(this.deliverNow);
+    this.deliversSoon = true;
+  }
+
+  private readonly deliverNow = (): void => {
+    this.deliversSoon = false;
+    if (this.pushes.deliver()) this.deliverSoon();
+    this.pushes.log.ringListeners();
+  };
 
   /** Another thread has rung: a latch is free, a position is durable, or a ring, the event log or a kill word has news. */
   private onRing(): boolean {

@@ -16,6 +16,7 @@
  * Invariant 3: `version` counts records and is stored after their bytes. A reader that sees no new version may sleep, because each writer
  *   rings the listening workers afterwards (`ringListeners`).
  */
+import { copyInto } from '../../native-free-shm/bytes.ts';
 import { bufferOf, sharedBytes } from '../../native-free-shm/shared-bytes.ts';
 import { lockWord, unlockWord } from '../../native-free-shm/word-lock.ts';
 
@@ -200,18 +201,18 @@ export class EventLog {
     const aBytes = aEnd - aStart;
     const bBytes = bEnd - bStart;
     if (aBytes + bBytes > this.maxBytes) throw new RangeError(`event log: a record of ${aBytes + bBytes} bytes`);
-    const header = this.header;
+    const header = this.headerView;
     const bytes = (RECORD_HEADER_BYTES + aBytes + bBytes + 7) & ~7;
-    header.writeUInt32LE(bytes, 0);
-    header.writeUInt32LE(kind, KIND);
-    header.writeInt32LE(shard, SHARD);
-    header.writeInt32LE(number, NUMBER);
-    header.writeDoubleLE(extra, EXTRA);
-    header.writeUInt32LE(aBytes, A_BYTES);
-    header.writeUInt32LE(bBytes, B_BYTES);
+    header.setUint32(0, bytes, true);
+    header.setUint32(KIND, kind, true);
+    header.setInt32(SHARD, shard, true);
+    header.setInt32(NUMBER, number, true);
+    header.setFloat64(EXTRA, extra, true);
+    header.setUint32(A_BYTES, aBytes, true);
+    header.setUint32(B_BYTES, bBytes, true);
     lockWord(this.i32, LOCK);
     const head = this.f64[HEAD];
-    this.put(head, header, 0, RECORD_HEADER_BYTES);
+    this.put(head, this.header, 0, RECORD_HEADER_BYTES);
     this.put(head + RECORD_HEADER_BYTES, a, aStart, aEnd);
     this.put(head + RECORD_HEADER_BYTES + aBytes, b, bStart, bEnd);
     this.f64[HEAD] = head + bytes;
@@ -221,11 +222,12 @@ export class EventLog {
     return head;
   }
   private readonly header = Buffer.alloc(RECORD_HEADER_BYTES);
+  private readonly headerView = new DataView(this.header.buffer, this.header.byteOffset);
 
   private put(position: number, from: Buffer, start: number, end: number): void {
     const at = position % this.ring.length;
     const first = Math.min(end - start, this.ring.length - at);
-    from.copy(this.ring, at, start, start + first);
+    copyInto(this.ring, at, from, start, first);
     if (start + first < end) from.copy(this.ring, 0, start + first, end);
   }
 

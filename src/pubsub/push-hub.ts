@@ -30,6 +30,7 @@ export class PushHub {
   private readonly channels = new NamedListeners();
   private readonly patterns = new PatternTable();
   private readonly shardChannels = new NamedListeners();
+  private lastChannel = '';
   private readonly monitors = new Set<Listener>();
   /** All subscribers and monitors of this worker. */
   private readonly listeners = new Set<Listener>();
@@ -250,9 +251,17 @@ export class PushHub {
   };
 
   private addToBatch(record: LogRecord, table: NamedListeners, topic: number): void {
-    const name = record.buf.toString('latin1', record.aStart, record.aEnd);
+    const name = this.channelOf(record);
     const listeners = table.of(name);
     if (listeners !== null) this.batch.add(listeners, topic, name, record);
+  }
+
+  /** Messages come in runs for one channel, and comparing a name is cheaper than making and hashing its string. */
+  private channelOf({ buf, aStart, aEnd }: LogRecord): string {
+    const last = this.lastChannel;
+    let isSame = last.length === aEnd - aStart;
+    for (let i = 0; isSame && i < last.length; i++) isSame = last.charCodeAt(i) === buf[aStart + i];
+    return isSame ? last : (this.lastChannel = buf.toString('latin1', aStart, aEnd));
   }
 
   /** To the subscribers of the channel, then to those of matching patterns. */

@@ -1,6 +1,7 @@
 /** Effects of the consumer group commands: they record the state that a command leaves. */
 
 import type { CommandContext } from '../../command-api/command-context.ts';
+import { NO_WRITER } from '../../command-api/record-taker.ts';
 import { StreamId } from '../../datatypes/stream-id.ts';
 import type { StreamIdList } from '../../datatypes/stream-id-list.ts';
 import type { Streams } from '../../datatypes/stream-value.ts';
@@ -26,6 +27,7 @@ export function effectClaim(
   const { groups } = streams;
   const { pending } = groups;
   const effect = ctx.effect(key, 14);
+  if (effect === NO_WRITER) return;
   effect.argText('XCLAIM');
   effectArgument(effect, args, key);
   effectArgument(effect, args, groupName);
@@ -55,6 +57,7 @@ export function effectGroup(
   group: number,
 ): void {
   const effect = ctx.effect(key, 7);
+  if (effect === NO_WRITER) return;
   effect.argText('XGROUP');
   effect.argText('SETID');
   effectArgument(effect, args, key);
