@@ -126,7 +126,7 @@ const out = new Printout();
 out.add('# Speed goals', '', conditions(rounds), '');
 out.add(tableHead(['work', 'server', 'Redis', 'Skein', '× redis', 'by round', 'CPU µs', '× redis', 'goal', 'met']));
 for (const goal of GOALS.filter(({ work }) => new RegExp(values.only, 'i').test(work))) {
-  const settings = { ...goal.settings, ...settingsOf(values.set) };
+  const settings = { ...settingsOf(values.set), ...goal.settings };
   const all = await startContenders(skein, values.workers.split(',').map(Number), goal.persistence ?? 'off', settings);
   try {
     for (const server of all) await goal.fill?.(server.process);

@@ -21,6 +21,10 @@ if (process.argv[2] === 'cli') {
   const { runCli } = await import('./cli/run-cli.ts');
   process.exit(await runCli(process.argv.slice(3)));
 }
+if (process.argv[2] === 'tune') {
+  const { runTune } = await import('./tune/run-tune.ts');
+  process.exit(await runTune(process.argv.slice(3), import.meta.filename));
+}
 const { hugePagesOnRequest } = await import('./env/huge-pages.ts');
 
 // What has to stand in the environment before a process starts. The process goes on under its own id.

@@ -261,7 +261,7 @@ export function informationWanted(args: readonly string[]): 'version' | 'help' |
   return null;
 }
 
-const SUBCOMMANDS = ['cli', 'check'];
+const SUBCOMMANDS = ['cli', 'check', 'tune'];
 
 /** The refusal of a first argument that is neither a subcommand nor the name of an existing file, or null. */
 export function unknownSubcommand(args: readonly string[], exists: (path: string) => boolean): string | null {
@@ -275,6 +275,7 @@ export function unknownSubcommand(args: readonly string[], exists: (path: string
 export const USAGE = `Usage: skein [redis.conf] [--name value ...]   Start a server
        skein cli [command ...]                 Send commands to a server
        skein check <file or folder> ...        Verify append-only and RDB files
+       skein tune [options]                    Find the fastest settings
        skein --version | --help
 
 The configuration file has the format of redis.conf. "-" reads it from standard
@@ -285,5 +286,5 @@ input. Each of its settings is an option, too:
 
 Without a file, Skein writes an append-only file in ./data and accepts
 connections from this machine only. All settings: see skein.conf.
-More help: skein cli --help, skein check --help
+More help: skein cli --help, skein check --help, skein tune --help
 `;

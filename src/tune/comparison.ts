@@ -1,0 +1,90 @@
+/** Compares settings: a server for each, all up at the same time, measured in turns. */
+import { setTimeout as pause } from 'node:timers/promises';
+import { IMITATIONS } from './imitations.ts';
+import type { LoadTarget } from './load-clients.ts';
+import type { LoadGenerator, Run } from './load-generator.ts';
+import { inTurns } from './rounds.ts';
+import { ask, askInfo, inTime, withLink } from './server-questions.ts';
+import type { TrialServers } from './trial-servers.ts';
+import type { TrialSettings } from './trial-settings.ts';
+import type { Workload } from './workload.ts';
+import { createKeys } from './workload-data.ts';
+
+export interface Trial {
+  readonly settings: TrialSettings;
+  /** By round. */
+  readonly runs: readonly Run[];
+}
+
+export interface TestBed {
+  readonly servers: TrialServers;
+  readonly generator: LoadGenerator;
+  readonly workload: Workload;
+  readonly rounds: number;
+  readonly progress?: (text: string) => void;
+}
+
+/** These do not count: the server compiles its code. */
+const WARM_ROUNDS = 2;
+const LEAST_RUN_MS = 200;
+const USUAL_START_MS = 500;
+
+/** The least time that one candidate takes. */
+export function leastTrialMs(rounds: number): number {
+  return USUAL_START_MS + (WARM_ROUNDS + rounds) * LEAST_RUN_MS;
+}
+
+/** A rewrite that continued would take CPU and disk from the next server. */
+function rewriteEnded(target: LoadTarget): Promise<void> {
+  return withLink(target, async (link) => {
+    while ((await askInfo(link, 'persistence')).get('aof_rewrite_in_progress') === '1') await pause(20);
+  });
+}
+
+async function renewData(target: LoadTarget, workload: Workload): Promise<void> {
+  await withLink(target, (link) => ask(link, 'FLUSHALL'));
+  await createKeys(target, workload);
+  await inTime(rewriteEnded(target));
+}
+
+async function runRounds(bed: TestBed, targets: readonly LoadTarget[], endsAt: number): Promise<Run[][]> {
+  const { generator, workload, rounds, progress } = bed;
+  const drifts = Object.keys(workload.mix).some((name) => IMITATIONS.get(name)!.drifts);
+  const total = (WARM_ROUNDS + rounds) * targets.length;
+  let [done, overheadMs, ms] = [0, 0, 0];
+  const runs = await inTurns(targets, WARM_ROUNDS + rounds, async (target, round) => {
+    progress?.(round < WARM_ROUNDS ? 'warming up' : `round ${round - WARM_ROUNDS + 1} of ${rounds}`);
+    const began = performance.now();
+    // the runs of one round are equally long
+    if (done % targets.length === 0)
+      ms = Math.max(LEAST_RUN_MS, (endsAt - began) / (total - done) - overheadMs / Math.max(1, done));
+    if (drifts && round > 0) await renewData(target, workload);
+    const run = await generator.measure(target, workload, ms);
+    await inTime(rewriteEnded(target));
+    overheadMs += performance.now() - began - ms;
+    done++;
+    return run;
+  });
+  return runs.map((own) => own.slice(WARM_ROUNDS));
+}
+
+/** Takes about `ms`, or longer if the runs would be too short. */
+export async function compareSettings(
+  bed: TestBed,
+  candidates: readonly TrialSettings[],
+  ms: number,
+): Promise<Trial[]> {
+  const endsAt = performance.now() + ms;
+  try {
+    const targets: LoadTarget[] = [];
+    for (const settings of candidates) {
+      bed.progress?.(`starting server ${targets.length + 1} of ${candidates.length}`);
+      targets.push(await bed.servers.start(settings));
+      await renewData(targets.at(-1)!, bed.workload);
+    }
+    const runs = await runRounds(bed, targets, endsAt);
+    return candidates.map((settings, i) => ({ settings, runs: runs[i] }));
+  } finally {
+    await bed.servers.stopAll();
+  }
+}

@@ -1,0 +1,39 @@
+/** Keeps the trials from taking the memory or the disk that other programs on the machine need. */
+import { UsageError } from '../cli/option-values.ts';
+import { IMITATIONS, valuesIn } from './imitations.ts';
+import { freeDiskBytes, freeMemoryBytes, type MachineFacts } from './machine-facts.ts';
+import type { Workload } from './workload.ts';
+import { bytesOfKey } from './workload-data.ts';
+
+const RESERVE_BYTES = 128 << 20;
+/** Each trial loads the data anew. This much per second of the budget leaves most of the time for runs. */
+const DATA_BYTES_PER_SECOND = 1 << 20;
+const ALWAYS_IN_TIME_BYTES = 64 << 20;
+
+/** The most keys that fit the machine and the time. Throws UsageError if the requests alone are too large. */
+export function keysThatFit(workload: Workload, facts: MachineFacts, servers: number, seconds: number): number {
+  const { mix, clients, pipeline, valueBytes } = workload;
+  const values = Object.keys(mix)
+    .map((name) => IMITATIONS.get(name)!)
+    .map(({ form, returns = 0 }) => valuesIn(form) + returns);
+  if (clients * pipeline * valueBytes * Math.max(...values) > facts.freeBytes / 4)
+    throw new UsageError('The requests would not fit in memory. Lower --clients, --pipeline or --value-bytes.');
+  const room = Math.min(facts.freeBytes, facts.diskFreeBytes) / 4 / servers;
+  const inTime = Math.max(ALWAYS_IN_TIME_BYTES, seconds * DATA_BYTES_PER_SECOND);
+  return Math.min(workload.keys, Math.ceil(Math.min(room, inTime) / bytesOfKey(workload)));
+}
+
+/** Calls `stop` when three quarters of the free memory or disk space are gone, or little is left. */
+export function watchRoom(folder: string, stop: (reason: Error) => void): NodeJS.Timeout {
+  const free = () => [freeMemoryBytes(), freeDiskBytes(folder)];
+  const [leastMemory, leastDisk] = free().map((bytes) => Math.max(RESERVE_BYTES, bytes / 4));
+  return setInterval(() => {
+    try {
+      const [memory, disk] = free();
+      if (memory < leastMemory) stop(new Error('stopped because memory is running out. Use a smaller workload'));
+      if (disk < leastDisk) stop(new Error('stopped because the disk is filling up. Choose another one with --dir'));
+    } catch (error) {
+      stop(error as Error);
+    }
+  }, 200);
+}

@@ -1,0 +1,114 @@
+/** Derives a workload from the statistics of a running Skein or Redis. It sends AUTH, INFO, CLIENT LIST and CONFIG GET, nothing else. */
+import { setTimeout as pause } from 'node:timers/promises';
+import type { CliOptions } from '../cli/cli-options.ts';
+import { type Address, ServerLink } from '../cli/server-link.ts';
+import { IMITATIONS, valuesIn } from './imitations.ts';
+import type { Recording } from './recording.ts';
+import { RequestTemplate } from './request-templates.ts';
+import { ask, type InfoFields, infoFields, inTime } from './server-questions.ts';
+import { DURABILITIES, type Durability } from './trial-settings.ts';
+import { MOST, sumOf, USUAL_WORKLOAD, type Workload } from './workload.ts';
+
+export type RecordedServer = Address & Pick<CliOptions, 'user' | 'password'>;
+
+/** What monitors, replicas and new connections send. */
+const HOUSEKEEPING =
+  /^(info|config|client|auth|hello|command|select|quit|replconf|psync|slowlog|latency|cluster|role|dbsize)$/;
+/** A reply without its value. */
+const REPLY_BYTES = 7;
+
+/** By how much a field of INFO grew. */
+type Growth = (field: string) => number;
+
+const limited = (name: keyof typeof MOST, value: number) => Math.min(MOST[name], Math.max(1, Math.round(value) || 1));
+
+/** Also reads the first number of `calls=3,usec=9` and `keys=3,expires=0`. */
+function numberOf(info: InfoFields, field: string): number {
+  return Number(/\d+/.exec(info.get(field) ?? '')?.[0] ?? 0);
+}
+
+function callsOf(info: InfoFields, grown: Growth): [string, number][] {
+  const calls = new Map<string, number>();
+  for (const field of info.keys()) {
+    const name = /^cmdstat_([^|]+)/.exec(field)?.[1];
+    if (name !== undefined && grown(field) > 0) calls.set(name, (calls.get(name) ?? 0) + grown(field));
+  }
+  return [...calls];
+}
+
+/** The size of values with which the imitation moves `bytes` over the network. */
+function valueBytesOf(mix: Workload['mix'], bytes: number, hitShare: number): number {
+  let [values, frames] = [0, 0];
+  for (const [name, calls] of Object.entries(mix)) {
+    const { form, kind, returns = 0 } = IMITATIONS.get(name)!;
+    const request = new RequestTemplate(form, kind, { ...USUAL_WORKLOAD, valueBytes: 0 });
+    values += calls * (valuesIn(form) + returns * hitShare);
+    frames += calls * (request.bytes.length + REPLY_BYTES * Math.max(1, returns));
+  }
+  return values === 0 ? USUAL_WORKLOAD.valueBytes : (bytes - frames) / values;
+}
+
+function clientBytes(info: InfoFields, grown: Growth): number {
+  // Redis counts what it sends to replicas in its total, Skein does not
+  const toReplicas = info.has('skein_version') ? 0 : grown('total_net_repl_output_bytes');
+  return grown('total_net_input_bytes') + grown('total_net_output_bytes') - toReplicas;
+}
+
+/** Connections that sent a command within `seconds`, without replicas, monitors, subscribers and the recorder. */
+export function activeClients(list: string, seconds: number): number {
+  const clients = [...list.matchAll(/ idle=(\d+) flags=(\w+)/g)];
+  return clients.filter(([, idle, flags]) => Number(idle) <= seconds && !/[SOP]/.test(flags)).length - 1;
+}
+
+/** `first`, `last`: texts of INFO. `clients`: null if not known. */
+export function workloadBetween(first: string, last: string, clients: number | null): Omit<Recording, 'fsync'> {
+  const [before, after] = [infoFields(first), infoFields(last)];
+  const grown: Growth = (field) => numberOf(after, field) - numberOf(before, field);
+  if (grown('total_commands_processed') < 0) throw new Error('the statistics were reset during the recording');
+  const all = callsOf(after, grown);
+  const calls = all.filter(([name]) => !HOUSEKEEPING.test(name));
+  const mix = Object.fromEntries(calls.filter(([name]) => IMITATIONS.has(name)));
+  const notImitated = Object.fromEntries(calls.filter(([name]) => !IMITATIONS.has(name)));
+  if (calls.length === 0) throw new Error('the server ran no commands of applications. Record while it is under load');
+  if (Object.keys(mix).length === 0) throw new Error(`cannot imitate any of: ${Object.keys(notImitated).join(', ')}`);
+  const [total, work] = [all, calls].map((some) => sumOf(some.map(([, count]) => count)));
+  const lookups = grown('keyspace_hits') + grown('keyspace_misses');
+  const bytes = ((clientBytes(after, grown) - first.length) * sumOf(Object.values(mix))) / work;
+  const reads = grown('total_reads_processed') - (total - work);
+  const keys = [...after.keys()].filter((field) => /^db\d+$/.test(field)).map((field) => numberOf(after, field));
+  const workload: Workload = {
+    mix,
+    valueBytes: limited('valueBytes', valueBytesOf(mix, bytes, lookups > 0 ? grown('keyspace_hits') / lookups : 1)),
+    keys: limited('keys', sumOf(keys)),
+    clients: limited('clients', clients ?? numberOf(after, 'connected_clients') - 1),
+    pipeline: limited('pipeline', reads > 0 ? work / reads : 1),
+    slots: 'all',
+  };
+  return { workload, notImitated };
+}
+
+/** Watches the server for `seconds`, or while `during` runs. */
+export async function record(
+  server: RecordedServer,
+  seconds: number,
+  during: () => Promise<unknown> = () => pause(1000 * seconds),
+): Promise<Recording> {
+  const link = await inTime(ServerLink.open(server));
+  try {
+    if (server.password !== null)
+      await ask(link, 'AUTH', ...(server.user === '' ? [] : [server.user]), server.password);
+    const first = (await ask(link, 'INFO', 'all')).text;
+    await during();
+    const last = (await ask(link, 'INFO', 'all')).text;
+    // hosted servers often refuse these two
+    const list = await ask(link, 'CLIENT', 'LIST').catch(() => null);
+    const policy = (await ask(link, 'CONFIG', 'GET', 'appendfsync').catch(() => null))?.items[1]?.text ?? '';
+    const known = Object.hasOwn(DURABILITIES, policy) ? (policy as Durability) : null;
+    return {
+      ...workloadBetween(first, last, list && activeClients(list.text, seconds)),
+      fsync: infoFields(last).get('aof_enabled') === '0' ? 'off' : known,
+    };
+  } finally {
+    link.close();
+  }
+}

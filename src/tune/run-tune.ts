@@ -1,0 +1,157 @@
+/** The program `skein tune`. */
+import { existsSync } from 'node:fs';
+import { constants } from 'node:os';
+import { askPassword } from '../cli/ask-password.ts';
+import { systemReason, UsageError } from '../cli/option-values.ts';
+import { compareSettings, leastTrialMs, type TestBed } from './comparison.ts';
+import { LoadGenerator } from './load-generator.ts';
+import { adviceFor, factLines, type MachineFacts, machineFacts } from './machine-facts.ts';
+import { keysThatFit, watchRoom } from './machine-room.ts';
+import { record } from './recorder.ts';
+import { gapsOf, type Recording, readRecording, saveRecording } from './recording.ts';
+import { type Findings, mostServers, type SearchPlan, searchSettings } from './settings-search.ts';
+import { TrialServers } from './trial-servers.ts';
+import { durabilityLines } from './trial-settings.ts';
+import { parseTuneOptions, type TuneOptions } from './tune-options.ts';
+import { aligned, configLines, doubtsOf, durabilityNotes, trialCells, winnerText } from './tune-report.ts';
+import { showLines, showProgress, showSentences } from './tune-screen.ts';
+import { TUNE_USAGE } from './tune-usage.ts';
+import { USUAL_WORKLOAD, workloadText } from './workload.ts';
+
+class Interrupted extends Error {
+  readonly status: number;
+
+  constructor(signal: NodeJS.Signals) {
+    super('interrupted. Its servers and files are removed');
+    this.status = 128 + constants.signals[signal];
+  }
+}
+
+/** `main`: the entry file of the server. Returns the exit status. */
+export async function runTune(args: string[], main: string): Promise<number> {
+  try {
+    const options = parseTuneOptions(args);
+    if (options.showsHelp) process.stdout.write(TUNE_USAGE);
+    else if (options.machineOnly) await withServers(main, options.dir, (servers) => showMachine(servers, options));
+    else if (options.saveTo !== undefined) await save(options, options.saveTo);
+    else {
+      const recording = await showWorkload(options);
+      await withServers(main, options.dir, (servers) => tune(servers, recording, options));
+    }
+    return 0;
+  } catch (error) {
+    showProgress('');
+    const isUsage = error instanceof UsageError;
+    process.stderr.write(`skein tune: ${(error as Error).message}${isUsage ? '\nSee skein tune --help' : ''}\n`);
+    return error instanceof Interrupted ? error.status : isUsage ? 2 : 1;
+  }
+}
+
+async function sourceOf({ recordedServer: server, recordSeconds, workloadFile }: TuneOptions): Promise<Recording> {
+  if (workloadFile !== undefined) return readRecording(workloadFile);
+  if (server === undefined) return { workload: USUAL_WORKLOAD, fsync: null, notImitated: {} };
+  if (server.asksPassword) server.password = await askPassword();
+  const place = server.socket || `${server.host}:${server.port}`;
+  showProgress(`Watching ${place} for ${recordSeconds} s`);
+  return record(server, recordSeconds).catch((error: Error) => {
+    throw new Error(`cannot record ${place}: ${error.message}`);
+  });
+}
+
+async function showWorkload(options: TuneOptions): Promise<Recording> {
+  const source = await sourceOf(options);
+  const recording = {
+    workload: { ...source.workload, ...options.workloadChanges },
+    fsync: options.fsync ?? source.fsync,
+    notImitated: options.workloadChanges.mix === undefined ? source.notImitated : {},
+  };
+  showSentences('Workload', [
+    ...workloadText(recording.workload).split('; '),
+    recording.fsync === null
+      ? 'appendfsync everysec is assumed; name your policy with --fsync'
+      : durabilityLines(recording.fsync).join(', '),
+    ...gapsOf(recording),
+    ...(options.recordedServer
+      ? ['Size and pipeline are estimated averages. Statistics show no hot keys or hash tags: see --slots.']
+      : []),
+  ]);
+  return recording;
+}
+
+async function save(options: TuneOptions, path: string): Promise<void> {
+  if (existsSync(path)) throw new UsageError(`${path} exists. --save does not replace a file.`);
+  saveRecording(path, await showWorkload(options));
+  showLines('Saved. To measure it:', [`skein tune --workload ${path}`]);
+}
+
+/** Removes the servers and their folder when `use` ends or fails, at a signal, and when the machine runs out of room. */
+export async function withServers(
+  main: string,
+  dir: string,
+  use: (servers: TrialServers) => Promise<unknown>,
+): Promise<void> {
+  const stopped = Promise.withResolvers<never>();
+  for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT'] as const)
+    process.on(signal, () => stopped.reject(new Interrupted(signal)));
+  for (const stream of [process.stdout, process.stderr])
+    stream.on('error', () => stopped.reject(new Interrupted('SIGPIPE')));
+  process.once('uncaughtException', stopped.reject);
+  let servers: TrialServers;
+  try {
+    servers = new TrialServers(main, dir);
+  } catch (error) {
+    throw new UsageError(`Cannot create a folder in ${dir}: ${systemReason(error as Error)}.`);
+  }
+  const watch = watchRoom(servers.folder, stopped.reject);
+  try {
+    await Promise.race([use(servers), stopped.promise]);
+  } finally {
+    clearInterval(watch);
+    await servers.close();
+    process.off('uncaughtException', stopped.reject);
+  }
+}
+
+async function showMachine(servers: TrialServers, { dir }: TuneOptions): Promise<MachineFacts> {
+  const facts = await machineFacts(servers.folder);
+  showLines(`Machine, with the disk of ${dir}`, factLines(facts));
+  showSentences('Advice', adviceFor(facts));
+  return facts;
+}
+
+function search(plan: SearchPlan, bed: TestBed): Promise<Findings> {
+  const began = performance.now();
+  const time = () => `${Math.round((performance.now() - began) / 1000)} of ${plan.budgetMs / 1000} s`;
+  return searchSettings(plan, {
+    nowMs: () => performance.now(),
+    async compare(title, candidates, ms) {
+      const progress = (text: string) => showProgress(`${title}: ${text} (${time()})`);
+      const trials = await compareSettings({ ...bed, progress }, candidates, ms);
+      showLines(title, aligned(trialCells(trials, plan.goal)));
+      return trials;
+    },
+  });
+}
+
+async function tune(servers: TrialServers, recording: Recording, options: TuneOptions): Promise<void> {
+  const { choices, goal, rounds, seconds } = options;
+  const fsync = [...new Set([recording.fsync ?? 'everysec', ...options.comparedFsync])];
+  const plan = { choices, fsync, goal, budgetMs: 1000 * seconds, leastTrialMs: leastTrialMs(rounds) };
+  const keys = keysThatFit(recording.workload, await showMachine(servers, options), mostServers(plan), seconds);
+  const fewerKeys =
+    keys < recording.workload.keys
+      ? [`The trials use only ${keys.toLocaleString('en')} keys: more do not fit the memory, the disk or --seconds.`]
+      : [];
+  showSentences(`Search for the best ${goal.name}, about ${seconds} s`, [
+    `Figures are medians of ${rounds} alternating runs. "CPU us" is the server's time per command.`,
+    'The last column compares with the first row. A change in brackets may be noise.',
+    ...fewerKeys,
+  ]);
+  const generator = new LoadGenerator(options.loadThreads);
+  const bed = { servers, generator, workload: { ...recording.workload, keys }, rounds };
+  const found = await search(plan, bed).finally(() => generator.close());
+  showSentences('Other durability: your decision, not part of the result', durabilityNotes(found, goal));
+  showSentences('Limits of this measurement', [...doubtsOf(found, goal), ...gapsOf(recording), ...fewerKeys]);
+  showSentences('Result', [winnerText(found, goal)]);
+  showLines('For the configuration file', configLines(found));
+}

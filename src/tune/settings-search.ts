@@ -1,0 +1,104 @@
+/** Searches step by step: each step varies the best settings so far. All combinations would leave too little time for each. */
+import type { Trial } from './comparison.ts';
+import {
+  baselineOf,
+  type Choices,
+  type Durability,
+  type TrialSettings,
+  TUNED,
+  type TunedName,
+} from './trial-settings.ts';
+import { changeOf, type Goal, winnerOf } from './verdict.ts';
+
+export interface SearchPlan {
+  readonly choices: Choices;
+  /** The first is the operator's. The others are measured for information. */
+  readonly fsync: readonly Durability[];
+  readonly goal: Goal;
+  readonly budgetMs: number;
+  readonly leastTrialMs: number;
+}
+
+export interface SearchTools {
+  nowMs(): number;
+  compare(title: string, candidates: readonly TrialSettings[], ms: number): Promise<Trial[]>;
+}
+
+export interface Findings {
+  readonly baseline: TrialSettings;
+  winner: TrialSettings;
+  /** Of the winner against the baseline in the final check; null if the baseline wins. */
+  change: number | null;
+  readonly trials: Trial[];
+  /** The winner with each fsync policy. */
+  policies: Trial[];
+  /** Titles of the steps for which the time did not suffice. */
+  readonly skipped: string[];
+}
+
+const STEPS: readonly { readonly title: string; readonly varies: readonly TunedName[] }[] = [
+  { title: 'Workers', varies: ['workers'] },
+  { title: 'Routing', varies: ['connection-routing', 'cross-shard'] },
+  { title: 'Shards', varies: ['shards'] },
+];
+const FINAL_TRIALS = 2;
+
+/** `best` comes first. */
+function variations(best: TrialSettings, names: readonly TunedName[], choices: Choices): TrialSettings[] {
+  let all = [best];
+  for (const name of names) {
+    // one worker has all connections and all shards
+    if (best.workers === 1 && (name === 'connection-routing' || name === 'cross-shard')) continue;
+    all = [...new Set([best[name], ...choices[name]])].flatMap((value) =>
+      all.map((one) => ({ ...one, [name]: value })),
+    );
+  }
+  return all;
+}
+
+/** The most servers that are up at the same time. */
+export function mostServers({ choices, fsync }: Pick<SearchPlan, 'choices' | 'fsync'>): number {
+  return Math.max(fsync.length, ...STEPS.map(({ varies }) => varies.reduce((n, name) => n * choices[name].length, 1)));
+}
+
+export async function searchSettings(plan: SearchPlan, tools: SearchTools): Promise<Findings> {
+  const { choices, fsync, goal } = plan;
+  const endsAt = tools.nowMs() + plan.budgetMs;
+  const baseline = baselineOf(choices, fsync[0]);
+  const found: Findings = { baseline, winner: baseline, change: null, trials: [], policies: [], skipped: [] };
+  const policyTrials = fsync.length > 1 ? fsync.length : 0;
+  let leastMs = plan.leastTrialMs;
+  const fits = (trials: number) => found.trials.length === 0 || trials * leastMs <= endsAt - tools.nowMs();
+  /** `later`: trials that share the remaining time with these. */
+  const compare = async (title: string, candidates: readonly TrialSettings[], later: number) => {
+    const began = tools.nowMs();
+    const eachMs = Math.max(leastMs, (endsAt - began) / (candidates.length + later));
+    const trials = await tools.compare(title, candidates, eachMs * candidates.length);
+    const tookMs = (tools.nowMs() - began) / candidates.length;
+    // large data takes long to load, in later steps too
+    if (tookMs > 1.2 * eachMs) leastMs = tookMs;
+    found.trials.push(...trials);
+    return trials;
+  };
+
+  for (const [i, { title }] of STEPS.entries()) {
+    const [candidates, ...rest] = STEPS.slice(i).map(({ varies }) => variations(found.winner, varies, choices));
+    if (candidates.length === 1) continue;
+    const later = rest.filter((step) => step.length > 1).flat().length + FINAL_TRIALS + policyTrials;
+    if (fits(candidates.length + FINAL_TRIALS))
+      found.winner = winnerOf(await compare(title, candidates, later), goal).settings;
+    else found.skipped.push(title);
+  }
+  // among many candidates one wins by luck, so the winner must win again in a new process
+  if (TUNED.some((name) => found.winner[name] !== baseline[name])) {
+    const [base, best] = await compare('Final check', [baseline, found.winner], policyTrials);
+    if (winnerOf([base, best], goal) === best) found.change = changeOf(best, base, goal);
+    else found.winner = baseline;
+  }
+  if (policyTrials > 0 || found.trials.length === 0) {
+    const candidates = fsync.map((policy) => ({ ...found.winner, fsync: policy }));
+    if (fits(candidates.length)) found.policies = await compare('Durability', candidates, 0);
+    else found.skipped.push('Durability');
+  }
+  return found;
+}

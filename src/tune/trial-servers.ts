@@ -1,0 +1,101 @@
+/** Servers that exist for one comparison: each has a new folder, a loopback port and a random password. */
+import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
+import { randomUUID } from 'node:crypto';
+import { once } from 'node:events';
+import { mkdtempSync, rmSync } from 'node:fs';
+import net from 'node:net';
+import { join, resolve } from 'node:path';
+import type { LoadTarget } from './load-clients.ts';
+import { inTime } from './server-questions.ts';
+import { durabilityLines, type TrialSettings, TUNED } from './trial-settings.ts';
+
+const PORT_ATTEMPTS = 5;
+const LOG_CHARACTERS = 2000;
+/** Linux then ends the server even if this process gets SIGKILL. */
+const DIES_WITH_PARENT = ['/usr/bin/setpriv', '--pdeathsig', 'KILL'];
+
+async function unusedPort(): Promise<number> {
+  const probe = net.createServer().listen(0, '127.0.0.1');
+  await once(probe, 'listening');
+  const { port } = probe.address() as net.AddressInfo;
+  await once(probe.close(), 'close');
+  return port;
+}
+
+function configOf({ port, password }: LoadTarget, settings: TrialSettings): string {
+  const own = [`port ${port}`, 'bind 127.0.0.1', `requirepass ${password}`, 'save ""'];
+  return [...own, ...TUNED.map((name) => `${name} ${settings[name]}`), ...durabilityLines(settings.fsync), ''].join(
+    '\n',
+  );
+}
+
+/** Null when the server is ready; the end of its log if it ends before. */
+function failureOf(child: ChildProcess): Promise<string | null> {
+  return new Promise((done) => {
+    let log = '';
+    const collect = (chunk: Buffer) => {
+      log = log.slice(-LOG_CHARACTERS) + chunk;
+      if (log.includes('Ready to accept')) done(null);
+    };
+    child.stdout?.on('data', collect);
+    child.stderr?.on('data', collect);
+    child.on('error', (error) => done(error.message));
+    child.on('close', () => done(log));
+  });
+}
+
+export class TrialServers {
+  /** Holds everything that the tuner writes. */
+  readonly folder: string;
+  private readonly command: readonly string[];
+  private readonly running = new Set<{ child: ChildProcess; cwd: string; ended: Promise<unknown> }>();
+  private isClosed = false;
+
+  /** `main`: the entry file of the server. */
+  constructor(main: string, parent: string) {
+    const [wrapper, ...args] = DIES_WITH_PARENT;
+    this.command = [
+      ...(spawnSync(wrapper, [...args, 'true']).status === 0 ? DIES_WITH_PARENT : []),
+      process.execPath,
+      main,
+    ];
+    this.folder = mkdtempSync(resolve(parent, 'skein-tune-'));
+  }
+
+  async start(settings: TrialSettings): Promise<LoadTarget> {
+    for (let attempt = 1; ; attempt++) {
+      const target = { port: await unusedPort(), password: randomUUID() };
+      const failure = await inTime(failureOf(this.spawn(configOf(target, settings))));
+      if (failure === null) return target;
+      if (attempt === PORT_ATTEMPTS || !failure.includes('Failed listening on port'))
+        throw new Error(`a server did not start:\n${failure.trim()}`);
+    }
+  }
+
+  private spawn(config: string): ChildProcess {
+    if (this.isClosed) throw new Error('interrupted');
+    const cwd = mkdtempSync(join(this.folder, 'server-'));
+    const [program, ...args] = this.command;
+    // detached: Ctrl-C reaches only the tuner, so it does not take the end of a server for a failure
+    const child = spawn(program, [...args, '-'], { cwd, detached: true });
+    this.running.add({ child, cwd, ended: new Promise((done) => child.once('close', done)) });
+    // a server that ends early reports why in its log
+    child.stdin.on('error', () => {}).end(config);
+    return child;
+  }
+
+  async stopAll(): Promise<void> {
+    for (const { child } of this.running) child.kill('SIGKILL');
+    for (const server of this.running) {
+      await server.ended;
+      rmSync(server.cwd, { recursive: true, force: true });
+      this.running.delete(server);
+    }
+  }
+
+  async close(): Promise<void> {
+    this.isClosed = true;
+    await this.stopAll();
+    rmSync(this.folder, { recursive: true, force: true });
+  }
+}

@@ -1,0 +1,48 @@
+/** The settings that the tuner varies. */
+
+/** From the safest to the weakest: the values of appendfsync, and `off` for no append-only file. */
+export const DURABILITIES = {
+  always: 'loses no acknowledged write',
+  everysec: 'a power failure loses about a second of writes',
+  no: 'a power failure loses what the kernel has not written, often 30 seconds',
+  off: 'any crash loses all writes since the last snapshot',
+} as const;
+
+export type Durability = keyof typeof DURABILITIES;
+
+export interface TrialSettings {
+  readonly workers: number;
+  readonly shards: number;
+  readonly 'connection-routing': string;
+  readonly 'cross-shard': string;
+  readonly fsync: Durability;
+}
+
+/** What the tuner may recommend. Durability is not among it. */
+export const TUNED = ['workers', 'shards', 'connection-routing', 'cross-shard'] as const;
+export type TunedName = (typeof TUNED)[number];
+
+/** The values to try. The first of each list is the one to beat. */
+export type Choices = { readonly [Name in TunedName]: readonly TrialSettings[Name][] };
+
+export const MOST_WORKERS = 60;
+export const MOST_SHARDS = 256;
+
+/** The server's defaults come first. */
+export function usualChoices(cores: number): Choices {
+  const counts = (most: number, all: number[]) => [...new Set(all.map((n) => Math.min(most, Math.ceil(n))))];
+  return {
+    workers: counts(MOST_WORKERS, [cores, cores * 0.75, cores / 2, cores / 4, 1]),
+    shards: counts(MOST_SHARDS, [cores, 1, cores * 4]),
+    'connection-routing': ['slot', 'even'],
+    'cross-shard': ['auto', 'ring'],
+  };
+}
+
+export function baselineOf(choices: Choices, fsync: Durability): TrialSettings {
+  return { ...Object.fromEntries(TUNED.map((name) => [name, choices[name][0]])), fsync } as TrialSettings;
+}
+
+export function durabilityLines(fsync: Durability): string[] {
+  return fsync === 'off' ? ['appendonly no'] : ['appendonly yes', `appendfsync ${fsync}`];
+}

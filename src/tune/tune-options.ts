@@ -1,0 +1,138 @@
+/** The command line of `skein tune`. Everything here throws UsageError. */
+import { availableParallelism, tmpdir } from 'node:os';
+import { parseArgs } from 'node:util';
+import { type CliOptions, parseCliOptions } from '../cli/cli-options.ts';
+import { UsageError } from '../cli/option-values.ts';
+import { USUAL_LOAD_THREADS } from './load-generator.ts';
+import {
+  type Choices,
+  DURABILITIES,
+  type Durability,
+  MOST_SHARDS,
+  MOST_WORKERS,
+  usualChoices,
+} from './trial-settings.ts';
+import { GOALS } from './verdict.ts';
+import { checkWorkload, MOST, SLOT_USES, USUAL_WORKLOAD, type Workload } from './workload.ts';
+
+/** These mean what they mean to `skein cli`. */
+const ACCESS_TEXTS = ['user', 'pass', 'cacert', 'cert', 'key', 'sni'];
+const ACCESS_FLAGS = ['tls', 'insecure', 'askpass'];
+const TEXTS = [
+  ...['mix', 'value-bytes', 'keys', 'clients', 'pipeline', 'slots', 'workload', 'save', 'record', 'record-seconds'],
+  ...['seconds', 'goal', 'fsync', 'compare-fsync', 'rounds', 'load-threads', 'dir'],
+  ...['workers', 'shards', 'connection-routing', 'cross-shard', ...ACCESS_TEXTS],
+];
+const FLAGS = ['help', 'machine', ...ACCESS_FLAGS];
+/** With fewer, luck wins every round too often. */
+const LEAST_ROUNDS = 3;
+
+type Reader<T> = (text: string, option: string) => T;
+/** The value of an option, if it is given. */
+type Given = <T>(option: string, read: Reader<T>) => T | undefined;
+
+function whole(most: number, least = 1): Reader<number> {
+  return (text, option) => {
+    if (/^\d+$/.test(text) && Number(text) >= least && Number(text) <= most) return Number(text);
+    throw new UsageError(`--${option} takes a whole number from ${least} to ${most}, not '${text}'.`);
+  };
+}
+
+function oneOf<T extends string>(words: readonly T[]): Reader<T> {
+  return (text, option) => {
+    if (words.includes(text as T)) return text as T;
+    throw new UsageError(`--${option} takes ${words.join(' or ')}, not '${text}'.`);
+  };
+}
+
+function listOf<T>(read: Reader<T>): Reader<T[]> {
+  return (text, option) => [...new Set(text.split(',').map((part) => read(part.trim(), option)))];
+}
+
+const namesOf = <T extends object>(table: T) => Object.keys(table) as (keyof T & string)[];
+
+function mixOf(text: string): Workload['mix'] {
+  const pairs = text.split(',').map((part) => part.trim().toLowerCase().split('='));
+  return Object.fromEntries(pairs.map(([name, weight = '1']) => [name, Number(weight)]));
+}
+
+function givenIn(args: string[]): Given {
+  const options = Object.fromEntries([
+    ...TEXTS.map((name) => [name, { type: 'string' }]),
+    ...FLAGS.map((name) => [name, { type: 'boolean' }]),
+  ]);
+  options.help.short = 'h';
+  options.pass.short = 'a';
+  try {
+    const values: Record<string, unknown> = parseArgs({ args, options }).values;
+    return (option, read) => (values[option] === undefined ? undefined : read(String(values[option]), option));
+  } catch (error) {
+    throw new UsageError((error as Error).message);
+  }
+}
+
+function workloadChanges(given: Given): Partial<Workload> {
+  const all = {
+    mix: given('mix', mixOf),
+    valueBytes: given('value-bytes', whole(MOST.valueBytes)),
+    keys: given('keys', whole(MOST.keys)),
+    clients: given('clients', whole(MOST.clients)),
+    pipeline: given('pipeline', whole(MOST.pipeline)),
+    slots: given('slots', oneOf(namesOf(SLOT_USES))),
+  };
+  const changes = Object.fromEntries(Object.entries(all).filter(([, value]) => value !== undefined));
+  checkWorkload({ ...USUAL_WORKLOAD, ...changes });
+  return changes;
+}
+
+function recordedServer(given: Given): CliOptions | undefined {
+  const place = given('record', String);
+  if (place === undefined) {
+    const stray = [...ACCESS_TEXTS, ...ACCESS_FLAGS, 'record-seconds'].find((name) => given(name, Boolean));
+    if (stray !== undefined) throw new UsageError(`--${stray} needs --record.`);
+    return undefined;
+  }
+  if (given('workload', Boolean)) throw new UsageError('Use --record or --workload, not both.');
+  const args = [
+    ...(/^[./]/.test(place) ? ['-s', place] : ['-u', place.includes('://') ? place : `redis://${place}`]),
+    ...ACCESS_TEXTS.flatMap((name) => given(name, (text) => [`--${name}`, text]) ?? []),
+    ...ACCESS_FLAGS.flatMap((name) => given(name, () => `--${name}`) ?? []),
+  ];
+  return parseCliOptions(args, { env: process.env, isTerminal: false });
+}
+
+function choicesOf(given: Given): Choices {
+  const usual = usualChoices(availableParallelism());
+  const words = (name: 'connection-routing' | 'cross-shard') => given(name, listOf(oneOf(usual[name]))) ?? usual[name];
+  return {
+    workers: given('workers', listOf(whole(MOST_WORKERS))) ?? usual.workers,
+    shards: given('shards', listOf(whole(MOST_SHARDS))) ?? usual.shards,
+    'connection-routing': words('connection-routing'),
+    'cross-shard': words('cross-shard'),
+  };
+}
+
+export function parseTuneOptions(args: string[]) {
+  const given = givenIn(args);
+  const policy = oneOf(namesOf(DURABILITIES));
+  const policies: Reader<Durability[]> = (text, option) => (text === 'none' ? [] : listOf(policy)(text, option));
+  return {
+    showsHelp: given('help', Boolean) ?? false,
+    machineOnly: given('machine', Boolean) ?? false,
+    workloadChanges: workloadChanges(given),
+    workloadFile: given('workload', String),
+    saveTo: given('save', String),
+    recordedServer: recordedServer(given),
+    recordSeconds: given('record-seconds', whole(86_400)) ?? 10,
+    seconds: given('seconds', whole(86_400)) ?? 120,
+    goal: GOALS[given('goal', oneOf(namesOf(GOALS))) ?? 'throughput'],
+    fsync: given('fsync', policy),
+    comparedFsync: given('compare-fsync', policies) ?? namesOf(DURABILITIES),
+    choices: choicesOf(given),
+    rounds: given('rounds', whole(1000, LEAST_ROUNDS)) ?? 5,
+    loadThreads: given('load-threads', whole(256)) ?? USUAL_LOAD_THREADS,
+    dir: given('dir', String) ?? tmpdir(),
+  };
+}
+
+export type TuneOptions = ReturnType<typeof parseTuneOptions>;

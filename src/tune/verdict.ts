@@ -1,0 +1,47 @@
+/** Tells a difference from noise. */
+import type { Trial } from './comparison.ts';
+import type { Run } from './load-generator.ts';
+import { median } from './rounds.ts';
+
+/** What to optimize. `sign`: 1 if more is better. */
+export const GOALS = {
+  throughput: { figure: 'perSecond', sign: 1, name: 'throughput' },
+  p99: { figure: 'p99Ms', sign: -1, name: 'p99' },
+  cpu: { figure: 'cpuMicros', sign: -1, name: 'CPU per command' },
+} as const satisfies Record<string, { figure: keyof Run; sign: number; name: string }>;
+
+export type Goal = (typeof GOALS)[keyof typeof GOALS];
+
+/** Two processes with the same settings differ by a few percent for as long as they live. */
+const LEAST_CHANGE = 0.05;
+/** One round in this many may disagree. */
+const ROUNDS_PER_EXCEPTION = 8;
+
+const figuresOf = ({ runs }: Trial, { figure }: Goal) => runs.map((run) => run[figure]);
+
+/** Of the medians: 0.1 is 10 % more than `base`. */
+export function changeOf(trial: Trial, base: Trial, goal: Goal): number {
+  return median(figuresOf(trial, goal)) / median(figuresOf(base, goal)) - 1;
+}
+
+/** Half the range of the runs, as a share of their median. */
+export function spreadOf(trial: Trial, goal: Goal): number {
+  const figures = figuresOf(trial, goal);
+  return (Math.max(...figures) - Math.min(...figures)) / 2 / median(figures);
+}
+
+export function verdictOf(trial: Trial, base: Trial, goal: Goal): 'better' | 'worse' | 'unclear' {
+  const change = changeOf(trial, base, goal);
+  const others = figuresOf(base, goal);
+  const against = figuresOf(trial, goal).filter((figure, round) => (figure - others[round]) * change <= 0).length;
+  if (!(Math.abs(change) >= LEAST_CHANGE) || against > others.length / ROUNDS_PER_EXCEPTION) return 'unclear';
+  return change * goal.sign > 0 ? 'better' : 'worse';
+}
+
+/** The first trial, unless another one is clearly better. */
+export function winnerOf([base, ...others]: readonly Trial[], goal: Goal): Trial {
+  const gain = (trial: Trial) => goal.sign * changeOf(trial, base, goal);
+  return (
+    others.filter((trial) => verdictOf(trial, base, goal) === 'better').sort((a, b) => gain(b) - gain(a))[0] ?? base
+  );
+}
