@@ -114,6 +114,11 @@ describeSkein('the package', () => {
     expect(await (await again.connect()).call('GET', 'kept')).toBe('yes');
   });
 
+  test('has the tuner with its load generator', () => {
+    const fixed = '--workers 1 --shards 1 --compare-fsync none --keys 10 --clients 1 --seconds 1 --rounds 3';
+    run(process.execPath, [...start.command.args, 'tune', ...fixed.split(' ')], home);
+  });
+
   test('names the sources where it crashes', async () => {
     const server = await servers.start(start);
     const client = await server.connect();
