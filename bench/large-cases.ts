@@ -110,7 +110,7 @@ export const WITHOUT_CASE: Readonly<Record<string, string>> = {
   pfselftest: 'does the same work each time',
   auth: 'there is one user with one password',
   acl: 'there is one user',
-  cluster: 'answers that there is none',
+  cluster: 'needs cluster-ports; then it reads the topology, or the keys of a shard as KEYS does',
   client: CONNECTIONS,
   monitor: CONNECTIONS,
   spublish: CONNECTIONS,

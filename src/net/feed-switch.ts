@@ -1,7 +1,6 @@
 /** feed-backlog-size: a master records its changes for the change feed, also without replicas. */
 import type { SettingsStore } from '../admin/settings-store.ts';
-import { randomHex } from '../env/random.ts';
-import { ID_DIGITS } from '../replication/replication-memory.ts';
+import { newHistoryId } from '../replication/history-id.ts';
 import type { StreamLog } from '../replication/stream-log.ts';
 import type { ShardAccess } from '../shard/shard-access.ts';
 import { NOTIFY, PROCESS } from '../shard/shared-memory.ts';
@@ -13,6 +12,6 @@ export function switchFeed(settings: SettingsStore, access: ShardAccess, stream:
   // a replica gets its history from its master
   if (bytes === 0 || stream.isOpen || stream.follows || settings.text('replicaof') !== '') return;
   // a new id: the old one has been shown while changes were not recorded
-  stream.adopt({ id: randomHex(ID_DIGITS / 2), offset: stream.headNow(), db: -1 });
+  stream.adopt({ id: newHistoryId(), offset: stream.headNow(), db: -1 });
   Atomics.or(access.process, PROCESS.notify, NOTIFY.stream);
 }

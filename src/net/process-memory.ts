@@ -16,10 +16,11 @@ import type { SettingsMemory, SettingsStore } from '../admin/settings-store.ts';
 import { createShardLoads } from '../admin/shard-loads.ts';
 import { createSlowLog } from '../admin/slow-log.ts';
 import { createTopologyMemory } from '../cluster/topology.ts';
-import { random32, randomHex } from '../env/random.ts';
+import { random32 } from '../env/random.ts';
 import { createJournalMemory } from '../journal/journal-memory.ts';
 import type { ThreadStart } from '../messages/thread-messages.ts';
 import { createPubsubMemory } from '../pubsub/pubsub-memory.ts';
+import { newHistoryId } from '../replication/history-id.ts';
 import { createReplicationMemory } from '../replication/replication-memory.ts';
 import { createScriptStore } from '../scripting/script-store.ts';
 import { arenaRoom, createSharedMemory } from '../shard/shared-memory.ts';
@@ -78,6 +79,6 @@ export function createProcessMemory(
     tls: TlsStore.create(),
     topology: createTopologyMemory(),
     saves: createSaveState(startedMs),
-    replication: createReplicationMemory(workers, randomHex(20), mostShardBytes),
+    replication: createReplicationMemory(workers, newHistoryId(), mostShardBytes),
   };
 }

@@ -36,7 +36,7 @@ const MAY_IMPORT: Record<string, readonly string[]> = {
   'src/keyspace': ['native-free-shm', 'src/resp', 'src/datatypes'],
   'src/acl': ['native-free-shm', 'src/keyspace'],
   'src/journal': ['native-free-shm', 'src/resp', 'src/env'],
-  'src/replication': ['native-free-shm'],
+  'src/replication': ['native-free-shm', 'src/env'],
   'src/persistence': ['native-free-shm', 'src/resp', 'src/datatypes', 'src/keyspace', 'src/env', 'src/journal'],
   'src/admin': ['native-free-shm', 'src/resp', 'src/env', 'src/replication'],
   'src/shard': ['native-free-shm', 'src/resp', 'src/datatypes', 'src/keyspace', 'src/journal', 'src/env'],

@@ -4,9 +4,8 @@ import type { CommandContext } from '../../command-api/command-context.ts';
 import { ERR, wrongFormError } from '../../command-api/errors.ts';
 import { replyHelp } from '../../command-api/help-reply.ts';
 import type { Session } from '../../command-api/session.ts';
-import { randomHex } from '../../env/random.ts';
 import { globMatch } from '../../keyspace/glob.ts';
-import { ID_DIGITS } from '../../replication/replication-memory.ts';
+import { newHistoryId } from '../../replication/history-id.ts';
 import type { Args } from '../../resp/args.ts';
 import { parseFloatStrict, parseInteger } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
@@ -32,7 +31,7 @@ export function debugReplicate(session: Session, args: Args, reply: ReplyWriter)
 }
 
 export function debugChangeReplId(session: Session, _args: Args, reply: ReplyWriter): void {
-  session.server.replication.forgetIds(randomHex(ID_DIGITS / 2));
+  session.server.replication.forgetIds(newHistoryId());
   reply.ok();
 }
 

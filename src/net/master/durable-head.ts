@@ -4,9 +4,10 @@
  * before them.
  */
 import type { CommandContext } from '../../command-api/command-context.ts';
-import { areSynced, endStamps } from '../../command-api/journal-stamps.ts';
+import { areSynced } from '../../command-api/journal-stamps.ts';
 import type { Journal } from '../../journal/journal.ts';
 import type { StreamLog } from '../../replication/stream-log.ts';
+import { SyncedOffset } from '../synced-offset.ts';
 import type { WorkerDurability } from '../worker-durability.ts';
 
 export interface DurableHeadParts {
@@ -18,9 +19,7 @@ export interface DurableHeadParts {
 
 export class DurableHead {
   private readonly parts: DurableHeadParts;
-  private durable = 0;
-  /** The next head, and the journal positions that it waits for. */
-  private next: { head: number; stamps: number[] } | null = null;
+  private readonly synced = new SyncedOffset(0, (stamps) => this.isSynced(stamps));
 
   constructor(parts: DurableHeadParts) {
     this.parts = parts;
@@ -32,17 +31,8 @@ export class DurableHead {
     const head = log.headNow();
     ctx.refreshRules();
     // as for replies of reads, a broken disk delays nothing
-    if (!durability.journals.some(this.mustBeSynced) || durability.diskBroken()) {
-      this.next = null;
-      this.durable = head;
-    }
-    while (this.durable < head) {
-      this.next ??= { head, stamps: endStamps(durability.journals.filter(this.mustBeSynced)) };
-      if (!this.isSynced(this.next.stamps)) break;
-      this.durable = this.next.head;
-      this.next = null;
-    }
-    return this.durable;
+    if (!durability.journals.some(this.mustBeSynced) || durability.diskBroken()) return this.synced.skipTo(head);
+    return this.synced.update(head, durability.journals.filter(this.mustBeSynced));
   }
 
   private readonly mustBeSynced = ({ enabled, shard }: Journal): boolean =>

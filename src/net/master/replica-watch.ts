@@ -1,13 +1,11 @@
 /** What the acceptor does about the replicas of the server as a whole. */
 import type { SettingsStore } from '../../admin/settings-store.ts';
-import { randomHex } from '../../env/random.ts';
+import { newHistoryId } from '../../replication/history-id.ts';
 import type { StreamLog } from '../../replication/stream-log.ts';
 import type { ShardAccess } from '../../shard/shard-access.ts';
 import { NOTIFY, PROCESS, STATE } from '../../shard/shared-memory.ts';
 import { underAllLatchesSoon } from '../../threads/all-latches.ts';
 import { hasFewReplicas } from './good-replicas.ts';
-
-const ID_BYTES = 20;
 
 export class ReplicaWatch {
   private readonly settings: SettingsStore;
@@ -45,7 +43,7 @@ export class ReplicaWatch {
   private async closeStream(): Promise<void> {
     const { access, stream } = this;
     await underAllLatchesSoon(access, () => {
-      if (stream.close(randomHex(ID_BYTES))) Atomics.and(access.process, PROCESS.notify, ~NOTIFY.stream);
+      if (stream.close(newHistoryId())) Atomics.and(access.process, PROCESS.notify, ~NOTIFY.stream);
     });
   }
 }

@@ -1,9 +1,10 @@
 /** Makes the hidden databases the visible ones. A worker does it, because clients that watch, cache or wait for keys must be notified. */
 import { openJournal } from '../../journal/journal-memory.ts';
 import type { DataSwap } from '../../messages/sync-messages.ts';
+import { newHistoryId } from '../../replication/history-id.ts';
 import { underAllLatchesSoon } from '../../threads/all-latches.ts';
 import type { WorkerThread } from '../worker-thread.ts';
-import { adoptHistory, newHistoryId } from './role-switch.ts';
+import { adoptHistory } from './role-switch.ts';
 
 export async function swapData(worker: WorkerThread, { place, libraries, journals }: DataSwap): Promise<void> {
   const { access, replication, scripting, start, executor } = worker;

@@ -7,11 +7,12 @@ import { savePlace } from '../../data-set/saved-place.ts';
 import { JournalControl } from '../../journal/journal-control.ts';
 import { POLICY } from '../../journal/journal-memory.ts';
 import type { Keyspace } from '../../keyspace/keyspace.ts';
+import { newHistoryId } from '../../replication/history-id.ts';
 import type { StreamLog } from '../../replication/stream-log.ts';
 import { ReplyWriter } from '../../resp/reply-writer.ts';
 import { LOADING_BITS } from '../../shard/shared-memory.ts';
 import type { Acceptor } from '../acceptor.ts';
-import { adoptHistory, newHistoryId, switchRole } from './role-switch.ts';
+import { adoptHistory, switchRole } from './role-switch.ts';
 
 /** At the end of a clean shutdown. */
 export function saveHistory({ settings, access, memory, stream, log }: Acceptor): void {

@@ -1,12 +1,13 @@
 /** The master as a client of its replica, while the link is up: applies its commands in turns, and acknowledges them. */
 import { CLIENT_FLAG } from '../../admin/client-records.ts';
 import { COUNTER } from '../../admin/server-counters.ts';
+import { areSynced } from '../../command-api/journal-stamps.ts';
 import { Session } from '../../command-api/session.ts';
 import { MasterCommands, STOP } from '../../dispatch/master-commands.ts';
 import { addressText, socketFd } from '../socket-adoption.ts';
+import { SyncedOffset } from '../synced-offset.ts';
 import type { WorkerThread } from '../worker-thread.ts';
 import { LinkError, type MasterSocket } from './master-socket.ts';
-import { SyncedOffset } from './synced-offset.ts';
 
 /** Commands run for this long before other clients get their turn. */
 const TURN_MS = 4;
@@ -32,7 +33,7 @@ export class MasterClient {
     this.socket = socket;
     this.resume = resume;
     this.offset = log.headNow();
-    this.synced = new SyncedOffset(worker.durability.journals);
+    this.synced = new SyncedOffset(-1, (stamps) => areSynced(worker.durability.journals, stamps));
     const session = (this.session = openSession(worker, socket));
     this.commands = new MasterCommands({
       ...{ executor, transactions: dispatcher.transactions, scripts: dispatcher.scripts, evictor, reply, log, session },
@@ -102,7 +103,7 @@ export class MasterClient {
     const { durability, replication, start } = this.worker;
     if (!durability.journals[0].enabled) return;
     durability.control.register(start.thread);
-    if (this.synced.update(replication.headNow()) > this.toldSynced) this.acknowledge();
+    if (this.syncedUpTo(replication.headNow()) > this.toldSynced) this.acknowledge();
   }
 
   acknowledge(): void {
@@ -110,8 +111,14 @@ export class MasterClient {
     // what is acknowledged must survive the end of the process
     durability.drainAll();
     const offset = replication.headNow();
-    this.toldSynced = this.synced.update(offset);
+    this.toldSynced = this.syncedUpTo(offset);
     this.socket.send(['REPLCONF', 'ACK', offset, ...(this.toldSynced < 0 ? [] : ['FACK', this.toldSynced])]);
+  }
+
+  /** The FACK of an acknowledgement; -1: there is none. */
+  private syncedUpTo(applied: number): number {
+    const { journals } = this.worker.durability;
+    return journals.every((journal) => journal.enabled) ? this.synced.update(applied, journals) : -1;
   }
 
   close(): void {

@@ -1,17 +1,13 @@
 /** Makes the server a replica or a master, as the settings say. The connection to the master follows later (ReplicaRole). */
 
 import type { SettingsStore } from '../../admin/settings-store.ts';
-import { randomHex } from '../../env/random.ts';
-import { ID_DIGITS, LINK } from '../../replication/replication-memory.ts';
+import { newHistoryId } from '../../replication/history-id.ts';
+import { LINK } from '../../replication/replication-memory.ts';
 import type { StreamLog } from '../../replication/stream-log.ts';
 import type { StreamPlace } from '../../replication/stream-place.ts';
 import type { ShardAccess } from '../../shard/shard-access.ts';
 import { NOTIFY, PROCESS, STATE } from '../../shard/shared-memory.ts';
 import { switchFeed } from '../feed-switch.ts';
-
-export function newHistoryId(): string {
-  return randomHex(ID_DIGITS / 2);
-}
 
 /** Called under all latches. */
 export function switchRole(settings: SettingsStore, access: ShardAccess, stream: StreamLog): void {

@@ -18,11 +18,11 @@ import { pause } from '../../env/pauses.ts';
 import { JournalControl } from '../../journal/journal-control.ts';
 import { POLICY } from '../../journal/journal-memory.ts';
 import type { DataSwap, SyncFailure, SyncOrder } from '../../messages/sync-messages.ts';
+import { newHistoryId } from '../../replication/history-id.ts';
 import { LOADING_BITS, STATE } from '../../shard/shared-memory.ts';
 import { underAllLatchesSoon } from '../../threads/all-latches.ts';
 import type { Acceptor } from '../acceptor.ts';
 import { loadHidden } from './hidden-load.ts';
-import { newHistoryId } from './role-switch.ts';
 import { keepSyncFile, removeSyncFile, replaceJournal } from './sync-files.ts';
 
 const LOCK_POLL_MS = 2;
