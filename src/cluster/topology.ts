@@ -43,6 +43,8 @@ export interface Topology {
   nodes: ClusterNode[];
   /** By Session.nodePort. */
   shares: NodeShare[];
+  /** By Session.nodePort: the worker that serves the connections of the node. */
+  workers: number[];
 }
 
 /** Has no value while the server is no cluster. */

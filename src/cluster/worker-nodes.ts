@@ -16,7 +16,7 @@ export class WorkerNodes {
   private readonly firstNodes: readonly number[];
   private nodeOfShard: readonly number[];
   private readonly newId: () => string;
-  private topology: Topology = { epoch: 0, nodes: [], shares: [] };
+  private topology: Topology = { epoch: 0, nodes: [], shares: [], workers: [] };
 
   /** `owners`, here and below: the worker of each shard. */
   constructor(shardOfSlot: Uint8Array, owners: ArrayLike<number>, newId: () => string) {
@@ -26,7 +26,7 @@ export class WorkerNodes {
   }
 
   /** Returns the next topology. `addresses`: by node, never fewer than before. */
-  update(owners: ArrayLike<number>, addresses: readonly NodeAddress[]): Topology {
+  update(owners: ArrayLike<number>, addresses: readonly NodeAddress[], inService: number): Topology {
     const old = this.topology;
     this.nodeOfShard = this.assign(owners, addresses.length);
     const ranges = this.slotRanges(addresses.length);
@@ -44,10 +44,12 @@ export class WorkerNodes {
         slots,
       };
     });
-    return (this.topology = { epoch, nodes, shares: nodes.map((_, n) => this.shareOf(n, old.shares.at(n))) });
+    const shares = nodes.map((_, n) => this.shareOf(n, old.shares.at(n)));
+    const workers = nodes.map((_, n) => this.workerOf(n, owners, inService));
+    return (this.topology = { epoch, nodes, shares, workers });
   }
 
-  /** The worker for new connections to a node: the owner of its slots. */
+  /** The worker for connections to a node: the owner of its slots. */
   workerOf(node: number, owners: ArrayLike<number>, inService: number): number {
     const shards = this.nodeOfShard.flatMap((one, shard) => (one === node ? [shard] : []));
     if (shards.length === 0) return node % inService;

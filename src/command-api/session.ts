@@ -106,7 +106,7 @@ export class Session implements Listener {
   laddr = '';
   isUnixSocket = false;
   isTls = false;
-  /** The worker to whose own port the client has connected (cluster-ports), and at which it stays. -1: another port. */
+  /** The node to whose port the client has connected (cluster-ports). It stays at that node's worker. -1: another port. */
   nodePort = -1;
   createdMs = 0;
   /** Unix ms when the batch began. */

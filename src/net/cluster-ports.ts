@@ -46,7 +46,7 @@ export class ClusterPorts {
       port: port && portOfNode(settings.number('cluster-announce-port') || port, node),
       tlsPort: tlsPort && portOfNode(settings.number('cluster-announce-tls-port') || tlsPort, node),
     }));
-    if (!this.table.write(this.nodes.update(this.owners.ofShard, addresses)))
+    if (!this.table.write(this.nodes.update(this.owners.ofShard, addresses, this.owners.inService)))
       throw new Error('the topology table is too small');
   }
 }

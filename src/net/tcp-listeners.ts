@@ -64,12 +64,17 @@ export class TcpListeners {
 
   /**
    * Opens and closes sockets as the settings want it. If a socket cannot be opened, the settings and the sockets become what they were
-   * before. Returns null, or why. Call it also when workers or the owners of shards have changed.
+   * before. Returns null, or why.
    */
   follow(): Promise<ListenFailure | null> {
     const result = this.last.then(() => this.followNow());
     this.last = result;
     return result;
+  }
+
+  /** The owners of shards have changed. Unlike `follow` it leaves the settings alone: their failure belongs to a CONFIG SET. */
+  followOwners(): Promise<unknown> {
+    return (this.last = this.last.then(() => this.publishNodes()));
   }
 
   /** Listens on a free port, which becomes the setting `port`. Call it before `follow`. */
@@ -123,8 +128,12 @@ export class TcpListeners {
     const { clusterPorts } = this.parts;
     if (clusterPorts === null) return;
     while (this.nodes < clusterPorts.wanted && (await this.openNode(this.nodes))) this.nodes++;
+    this.publishNodes();
+  }
+
+  private publishNodes(): void {
     const [tcp, tls] = this.open;
-    clusterPorts.publish(this.nodes, tcp.place.port, tls.place.port);
+    this.parts.clusterPorts?.publish(this.nodes, tcp.place.port, tls.place.port);
   }
 
   /** Opens all ports of a node, or none. */

@@ -173,6 +173,16 @@ export class WorkerClients {
     if (session.resp === 3) connection.stream(INVALIDATE_ALL, 0, INVALIDATE_ALL.length);
   }
 
+  /** cluster-ports: a node gets another worker when its own ends or returns, and its connections follow. `own`: this worker. */
+  moveToNodes(own: number): void {
+    const topology = this.parts.server.topology.read();
+    if (topology === null) return;
+    for (const { session } of this.connections.values()) {
+      const to = session.nodePort < 0 ? own : (topology.workers[session.nodePort] ?? own);
+      if (to !== own) this.move(session.id, to);
+    }
+  }
+
   find(sessionId: number): Session | null {
     return this.connections.get(sessionId)?.session ?? null;
   }

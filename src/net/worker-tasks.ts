@@ -74,6 +74,11 @@ export function workerTasks(worker: WorkerThread): PeriodicTask[] {
       },
     },
     {
+      name: 'give the connections of a node to its worker',
+      everyMs: ROUND_MS,
+      run: () => clients.moveToNodes(worker.start.worker),
+    },
+    {
       name: 'give the connections of a retiring worker to the others',
       everyMs: ROUND_MS,
       run: () => {

@@ -12,7 +12,15 @@ export const HOST = '127.0.0.1';
 export const KEYS = Array.from({ length: 300 }, (_, i) => `key:${i}`).sort();
 
 /** With `cross-shard ring`, INFO counts each command that arrives at another worker than the owner of its key. */
-export const PORTED: Options = { 'cluster-ports': 'yes', workers: 3, shards: 6, 'cross-shard': 'ring' };
+export const PORTED: Options = {
+  'cluster-ports': 'yes',
+  workers: 3,
+  shards: 6,
+  'cross-shard': 'ring',
+  'shard-balancing': 'no',
+  'connection-routing': 'slot',
+  'enable-debug-command': 'yes',
+};
 
 export async function startPorted(servers: ServerGroup, options: Options = {}): Promise<ServerProcess> {
   return servers.start({ command: SKEIN, port: await freePorts(7), skeinOptions: { ...PORTED, ...options } });

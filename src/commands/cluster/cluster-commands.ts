@@ -64,7 +64,9 @@ const REPORTS: CommandSpec[] = [
   report('nodes', '3.0.0', 'Describes each node in a line.', clusterNodes),
   report('info', '3.0.0', 'Returns the state of the cluster.', clusterInfo),
   report('myid', '3.0.0', 'Returns the id of this node.', clusterMyId, { tips: [] }),
-  report('myshardid', '7.2.0', 'Returns the id that a master shares with its replicas.', clusterMyShardId),
+  report('myshardid', '7.2.0', 'Returns the id that a master shares with its replicas.', clusterMyShardId, {
+    flags: ['loading', 'stale'],
+  }),
   report('replicas', '5.0.0', 'Lists the replicas of a master.', clusterReplicas, OF_NODE),
   report('slaves', '3.0.0', 'Lists the replicas of a master.', clusterReplicas, {
     ...OF_NODE,

@@ -55,8 +55,9 @@ export class ShardBalancer {
   }
 
   private change(owners: readonly number[], inService: number): void {
-    const { access } = this.acceptor;
+    const { access, host, listeners } = this.acceptor;
     access.owners.change(owners, inService);
+    host.watch(listeners.followOwners());
     // a worker that rests has planned its sleep by the deadlines in its old shards
     access.ringWorkers();
   }

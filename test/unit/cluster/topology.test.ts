@@ -23,7 +23,7 @@ test('with any owners, each slot leads to its worker and the map names the nodes
   const nodes = workerNodes(Uint8Array.from(slots), first);
   for (let choice = 0; choice < 4 ** slots.length; choice++) {
     const owners = slots.map((shard) => (choice >> (2 * shard)) & 3);
-    const { nodes: table, shares } = nodes.update(owners, addresses(4));
+    const { nodes: table, shares } = nodes.update(owners, addresses(4), 4);
     const nodeOf = slots.map((slot) => table.findIndex((node) => node.slots.some(([a, b]) => a <= slot && slot <= b)));
     expect(nodeOf.map((node) => nodes.workerOf(node, owners, 4))).toEqual(owners);
     expect(slots.flatMap((shard) => [...new Set(nodeOf)].filter((node) => shares[node].counts[shard]))).toEqual(first);
@@ -34,7 +34,7 @@ test('with any owners, each slot leads to its worker and the map names the nodes
 test('ids stay, and epochs rise only for nodes whose slots change', () => {
   const nodes = workerNodes(Uint8Array.of(0, 1, 2, 3), [0, 1, 2, 0]);
   const epochs = (owners: number[]) =>
-    nodes.update(owners, addresses(3)).nodes.map(({ id, epoch }) => `${id}:${epoch}`);
+    nodes.update(owners, addresses(3), 3).nodes.map(({ id, epoch }) => `${id}:${epoch}`);
   expect(epochs([0, 1, 2, 0])).toEqual(['id0:1', 'id2:2', 'id4:3']);
   expect(epochs([0, 1, 2, 2])).toEqual(['id0:4', 'id2:2', 'id4:5']);
 });
@@ -46,13 +46,13 @@ test('the largest topology fits, and a reader sees each change', () => {
   const reader = new SharedJson<Topology>(memory);
   expect(reader.read()).toBeNull();
   for (const name of ['\x01'.repeat(255), 'short']) {
-    expect(new SharedJson(memory).write(nodes.update(owners, addresses(60, name)))).toBe(true);
+    expect(new SharedJson(memory).write(nodes.update(owners, addresses(60, name), 60))).toBe(true);
     expect(reader.read()!.nodes[59].hostname).toBe(name);
   }
 });
 
 test('the replies show replicas and failed nodes', () => {
-  const topology = workerNodes(new Uint8Array(createSlotMap(1)), [0]).update([0], addresses(3));
+  const topology = workerNodes(new Uint8Array(createSlotMap(1)), [0]).update([0], addresses(3), 3);
   const [master, replica, failed] = topology.nodes;
   replica.master = failed.master = master.id;
   master.health = failed.health = 'fail';
