@@ -97,5 +97,26 @@ results.set(
   'PING',
   Array.from({ length: ROUNDS }, () => run(ping)),
 );
+
+/** CPU time of a GET with a setting, over that without it: the median of short pairs. */
+function sampleCost(on: string, off: string): string {
+  const cpuMicros = (command: string, buf: Buffer): number => {
+    const answer = server.run(...command.split(' '));
+    if (!answer.startsWith('+')) throw new Error(`${command}: ${answer}`);
+    server.server.hotKeys.refresh();
+    server.run('PING');
+    const before = process.cpuUsage();
+    run(buf);
+    const { user, system } = process.cpuUsage(before);
+    return user + system;
+  };
+  const buf = frames(false, COMMANDS_PER_ROUND / 4, () => random() % KEYS);
+  const ratios = Array.from({ length: ROUNDS * 30 }, () => cpuMicros(on, buf) / cpuMicros(off, buf));
+  return `${((median(ratios) - 1) * 100).toFixed(2)} %`;
+}
+const SLOT_STATS = 'CONFIG SET cluster-slot-stats-enabled';
+console.log(`cost of no change    ${sampleCost('PING', 'PING')}`);
+console.log(`cost of SLOT-STATS   ${sampleCost(`${SLOT_STATS} yes`, `${SLOT_STATS} no`)}`);
+console.log(`cost of HOTKEYS 1000 ${sampleCost('HOTKEYS START METRICS 2 CPU NET SAMPLE 1000', 'HOTKEYS STOP')}`);
 for (const [label, ns] of results) console.log(`${label.padEnd(18)} ${median(ns).toFixed(0)} ns`);
 console.log(`${COMMANDS.byId.length} rows, ${server.access.spaces[0].count(0)} keys`);

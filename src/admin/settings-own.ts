@@ -34,6 +34,12 @@ export const OWN_SETTINGS = [
     'Give shards to other workers when the load is uneven. It needs more shards than workers.',
     { implemented: true },
   ),
+  yesNo(
+    'cluster-slot-stats-enabled',
+    'no',
+    'Estimate the time and traffic of each hash slot for CLUSTER SLOT-STATS, which then also works without cluster-ports.',
+    { implemented: true },
+  ),
   choice(
     'cross-shard',
     ['auto', 'ring'],

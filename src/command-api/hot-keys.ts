@@ -1,6 +1,7 @@
 /**
  * HOTKEYS: which keys take most time or traffic. While it is off, nothing happens; while it is on, connections report each command here
- * (`begin`, `end`), as they otherwise do for large messages only.
+ * (`begin`, `end`), as they otherwise do for large messages only. From `SAMPLE 256` on they report nothing: the commands that are timed
+ * anyway are enough (src/dispatch/load-samples.ts), and the totals are estimates.
  *
  * Invariant: after a change of `control`, the epoch of the settings changes, so that all workers call refresh().
  */
@@ -21,6 +22,16 @@ const TRACKING = 1;
 const STOPPED = 2;
 
 const SAMPLED = 2;
+
+/** Of this many calls of a quick command, one is timed (src/dispatch/command-timing.ts). */
+export const SAMPLE_EVERY = 256;
+
+/** The size of a command in RESP. */
+export function requestBytes({ count, starts, ends }: Args): number {
+  let bytes = integerBytes(count) + 3;
+  for (let i = 0; i < count; i++) bytes += ends[i] - starts[i] + integerBytes(ends[i] - starts[i]) + 5;
+  return bytes;
+}
 
 export interface HotKeysOptions {
   byTime: boolean;
@@ -51,6 +62,8 @@ export interface HotKeysReport extends Pick<HotKeysOptions, 'byTime' | 'byTraffi
 export class HotKeys {
   /** Do connections of this thread report their commands? */
   isActive = false;
+  /** Does it get the timed commands instead? */
+  takesSamples = false;
   private readonly control: Float64Array;
   private readonly totals: Float64Array;
   private readonly own: number;
@@ -80,7 +93,9 @@ export class HotKeys {
 
   /** Runs after each change of the settings. */
   refresh(): void {
-    this.isActive = this.control[CONTROL.state] === TRACKING;
+    const isTracking = this.control[CONTROL.state] === TRACKING;
+    this.takesSamples = isTracking && this.control[CONTROL.ratio] >= SAMPLE_EVERY;
+    this.isActive = isTracking && !this.takesSamples;
   }
 
   get isTracking(): boolean {
@@ -144,25 +159,27 @@ export class HotKeys {
   }
 
   /** As `begin`, for a command whose request is no longer at hand. */
-  beginWaited({ count, starts, ends }: Args): void {
-    let bytes = integerBytes(count) + 3;
-    for (let i = 0; i < count; i++) bytes += ends[i] - starts[i] + integerBytes(ends[i] - starts[i]) + 5;
-    this.begin(bytes);
+  beginWaited(args: Args): void {
+    this.begin(requestBytes(args));
   }
 
   /** The command that began last has ended. */
   end(command: Command | null, args: Args, replyBytes: number): void {
-    if (command === null || !this.isTracking) return;
+    if (command !== null)
+      this.add(command, args, (performance.now() - this.beganAt) * 1000, this.requestBytes + replyBytes, 1);
+  }
+
+  /** Counts a command that represents `calls` calls. */
+  add(command: Command, args: Args, micros: number, netBytes: number, calls: number): void {
+    if (!this.isTracking) return;
     const { totals, own } = this;
     if (this.positions.length < args.count) this.positions = new Int32Array(args.count * 2);
     const keys = keyPositions(command, args, this.positions);
     if (keys <= 0) return;
-    const micros = (performance.now() - this.beganAt) * 1000;
-    const netBytes = this.requestBytes + replyBytes;
-    totals[own + METRIC.micros] += micros;
-    totals[own + METRIC.netBytes] += netBytes;
+    totals[own + METRIC.micros] += micros * calls;
+    totals[own + METRIC.netBytes] += netBytes * calls;
     const ratio = this.control[CONTROL.ratio];
-    if (ratio > 1 && quickRandom32() % ratio !== 0) return;
+    if (ratio > calls && quickRandom32() % ratio >= calls) return;
     totals[own + SAMPLED + METRIC.netBytes] += netBytes;
     for (let i = 0; i < keys; i++) {
       const [start, end] = [args.starts[this.positions[i]], args.ends[this.positions[i]]];

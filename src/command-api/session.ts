@@ -4,6 +4,7 @@
  */
 
 import type { DeferredCleanup } from '../../native-free-shm/deferred-cleanup.ts';
+import type { Latch } from '../../native-free-shm/latch.ts';
 import type { SnapshotMemoryGauge } from '../../native-free-shm/snapshot-memory-gauge.ts';
 import type { AclLog } from '../acl/acl-log.ts';
 import type { User } from '../acl/user.ts';
@@ -11,6 +12,7 @@ import type { Users } from '../acl/users.ts';
 import type { InfoSource } from '../admin/info-source.ts';
 import type { LatencyEvents } from '../admin/latency-events.ts';
 import type { ShardLoads } from '../admin/shard-loads.ts';
+import type { SlotLoads } from '../admin/slot-loads.ts';
 import type { SlowLog } from '../admin/slow-log.ts';
 import { NO_SHARE, type NodeShare, type TopologyTable } from '../cluster/topology.ts';
 import type { Journal } from '../journal/journal.ts';
@@ -41,6 +43,9 @@ export interface ServerContext extends InfoSource {
   readonly ownCounters: Float64Array;
   readonly latencyEvents: LatencyEvents;
   readonly shardLoads: ShardLoads;
+  readonly slotLoads: SlotLoads;
+  /** By shard, for steps of `cleanup`. */
+  readonly latches: readonly Latch[];
   readonly slowLog: SlowLog;
   readonly sizeLogs: SizeLogs;
   readonly hotKeys: HotKeys;

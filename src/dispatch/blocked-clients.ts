@@ -383,7 +383,7 @@ export class BlockedClients implements WaitingClients {
     const kept = reply.resp;
     reply.resp = session.resp;
     write(reply);
-    timing.endUnblocked(command, args, ranMs, session);
+    timing.endUnblocked(command, args, ranMs, session, reply.pos - start);
     replies.finish(session, command, start);
     reply.resp = kept;
     replies.complete(session, start);

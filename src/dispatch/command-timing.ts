@@ -20,25 +20,26 @@
  * Invariant 2: an exact call counts once, a sample for all untimed calls. Otherwise slow calls, which are timed more often, would raise the
  *   mean.
  */
+
 import type { CommandStats } from '../admin/command-stats.ts';
 import type { LatencyEvent, LatencyEvents } from '../admin/latency-events.ts';
 import type { LatencyHistograms } from '../admin/latency-histograms.ts';
-import type { SettingsStore } from '../admin/settings-store.ts';
 import type { ShardLoads } from '../admin/shard-loads.ts';
 import type { SlowLog, SlowLogClient } from '../admin/slow-log.ts';
 import type { Command } from '../command-api/command.ts';
 import type { CommandContext } from '../command-api/command-context.ts';
+import { SAMPLE_EVERY } from '../command-api/hot-keys.ts';
 import { isSecretArgument } from '../command-api/secret-arguments.ts';
 import { FLAG } from '../command-api/spec.ts';
 import type { Args } from '../resp/args.ts';
+import type { ReplyWriter } from '../resp/reply-writer.ts';
+import { LoadSamples, type LoadSamplesParts } from './load-samples.ts';
 
-const SAMPLE_EVERY = 256;
 const WARM_CALLS = 16;
 const ALL_BELOW_MICROS = 1000;
 const ALERT_MS = 2_000;
 
-export interface TimingParts {
-  readonly settings: SettingsStore;
+export interface TimingParts extends LoadSamplesParts {
   readonly commandStats: CommandStats;
   readonly latencyHistograms: LatencyHistograms;
   readonly latencyEvents: LatencyEvents;
@@ -57,7 +58,8 @@ function eventOf(command: Command): LatencyEvent {
 
 export class CommandTiming {
   readonly countdown: Int32Array;
-  private readonly periods: Int32Array;
+  /** By command id: 1 if only samples of its calls are timed. */
+  private readonly isSampled: Uint8Array;
   private readonly warm: Uint8Array;
   private readonly quick: Uint8Array;
   private readonly commands: readonly Command[];
@@ -67,6 +69,10 @@ export class CommandTiming {
   private readonly ctx: Pick<CommandContext, 'held' | 'heldCount'>;
   /** One word: the id of the timed command that runs, plus one; or 0. */
   private readonly running: Int32Array;
+  private readonly samples: LoadSamples;
+  private readonly reply: ReplyWriter;
+  /** By command id, because EXEC and scripts nest calls: where the reply of its timed call begins. */
+  private readonly replyAt: Int32Array;
   private settingsEpoch = -1;
   /** The last known value of CommandStats.resets. */
   private resets = 0;
@@ -87,15 +93,19 @@ export class CommandTiming {
     parts: TimingParts,
     steadyMs: () => number,
     ctx: Pick<CommandContext, 'held' | 'heldCount'>,
+    reply: ReplyWriter,
     running: Int32Array = new Int32Array(1),
   ) {
     this.ctx = ctx;
+    this.reply = reply;
+    this.replyAt = new Int32Array(commands.length);
+    this.samples = new LoadSamples(parts);
     this.running = running;
     this.commands = commands;
     this.parts = parts;
     this.steadyMs = steadyMs;
     this.countdown = new Int32Array(commands.length);
-    this.periods = new Int32Array(commands.length);
+    this.isSampled = new Uint8Array(commands.length);
     this.warm = new Uint8Array(commands.length).fill(WARM_CALLS);
     this.quick = Uint8Array.from(commands, (command) => (isQuick(command) ? 1 : 0));
     this.refresh();
@@ -109,6 +119,7 @@ export class CommandTiming {
     this.maxEntries = settings.number('slowlog-max-len');
     this.latencyThresholdMs = settings.number('latency-monitor-threshold');
     this.isTracking = settings.flag('latency-tracking');
+    this.samples.refresh();
     this.choosePeriods();
   }
 
@@ -117,8 +128,8 @@ export class CommandTiming {
     const all = (slow >= 0 && slow < ALL_BELOW_MICROS) || this.alertUntilMs > 0;
     if (all === this.timesAll) return;
     this.timesAll = all;
-    for (let id = 0; id < this.periods.length; id++) {
-      this.periods[id] = all || this.quick[id] === 0 ? 0 : SAMPLE_EVERY - 1;
+    for (let id = 0; id < this.isSampled.length; id++) {
+      this.isSampled[id] = all ? 0 : this.quick[id];
       this.countdown[id] = 0;
     }
   }
@@ -135,6 +146,7 @@ export class CommandTiming {
   /** Begins a timed call: call it when the countdown of the command went below 0. Returns the time for `end`. */
   begin(id: number): number {
     this.recount(id);
+    this.replyAt[id] = this.reply.pos;
     return this.steadyMs();
   }
 
@@ -145,20 +157,24 @@ export class CommandTiming {
       this.warm[id]--;
       this.countdown[id] = 0;
     } else {
-      this.countdown[id] = this.periods[id];
+      this.countdown[id] = this.isSampled[id] === 0 ? 0 : this.samples.nextGap();
     }
   }
 
   /** Ends a timed call. `began`: what `begin` returned. */
   end(command: Command, args: Args, began: number, client: SlowLogClient): void {
-    this.ended(command, args, this.steadyMs() - began, this.isExact(command.id), client);
+    this.ended(command, args, this.steadyMs() - began, this.isExact(command.id), client, this.replyBytes(command));
+  }
+
+  private replyBytes({ id }: Command): number {
+    return Math.max(this.reply.pos - this.replyAt[id], 0);
   }
 
   /** Ends a timed call that took `ms`. `exact`: what `isExact` returned at its begin. */
-  ended(command: Command, args: Args, ms: number, exact: boolean, client: SlowLogClient): void {
+  ended(command: Command, args: Args, ms: number, exact: boolean, client: SlowLogClient, replyBytes: number): void {
     this.running[0] = 0;
     this.segmentTimedMs += ms;
-    this.note(command, args, ms, exact, client);
+    this.note(command, args, ms, exact, client, replyBytes);
   }
 
   /** Is the timed call that has just begun exact, not a sample? */
@@ -177,6 +193,7 @@ export class CommandTiming {
   /** Begins an attempt to run a command that waits. Returns the time for `endWaited`. */
   beginWaited(command: Command): number {
     this.running[0] = command.id + 1;
+    this.replyAt[command.id] = this.reply.pos;
     return this.steadyMs();
   }
 
@@ -188,12 +205,12 @@ export class CommandTiming {
   /** As `end`, for a command that waited or that another worker forwarded. All of these are timed. */
   endWaited(command: Command, args: Args, began: number, client: SlowLogClient): void {
     this.running[0] = 0;
-    this.note(command, args, this.steadyMs() - began, true, client);
+    this.note(command, args, this.steadyMs() - began, true, client, this.replyBytes(command));
   }
 
   /** As `end`, for a blocking command; serving it took `ms`. */
-  endUnblocked(command: Command, args: Args, ms: number, client: SlowLogClient): void {
-    this.note(command, args, ms, true, client, 'command-unblocking');
+  endUnblocked(command: Command, args: Args, ms: number, client: SlowLogClient, replyBytes: number): void {
+    this.note(command, args, ms, true, client, replyBytes, 'command-unblocking');
   }
 
   private note(
@@ -202,6 +219,7 @@ export class CommandTiming {
     ms: number,
     exact: boolean,
     client: SlowLogClient,
+    replyBytes: number,
     event = eventOf(command),
   ): void {
     const { parts } = this;
@@ -210,6 +228,7 @@ export class CommandTiming {
     // a command that only concerns its session leaves those of an earlier one in `held`
     if (command.session === null || command.isScript || command.runsTransaction)
       parts.shardLoads.add(this.ctx.held, this.ctx.heldCount, exact ? micros : micros * SAMPLE_EVERY);
+    if (this.samples.isOn) this.samples.note(command, args, micros, replyBytes, exact);
     // CONFIG SET slowlog-log-slower-than holds for itself, as in Redis
     if (parts.settings.epoch !== this.settingsEpoch) this.refresh();
     this.checkForReset();

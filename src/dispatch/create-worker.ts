@@ -173,7 +173,7 @@ export function createWorker(parts: WorkerParts): Worker {
   }
   const feedReaders = new FeedReaders(blocked, executor.batch, rings.worker);
   const server = parts.makeContext({ watches, blocked, feedReaders, users: parts.users, propagate: propagator(ctx) });
-  const timing = new CommandTiming(parts.commands.byId, server, parts.steadyMs, ctx, parts.running);
+  const timing = new CommandTiming(parts.commands.byId, server, parts.steadyMs, ctx, parts.reply, parts.running);
   const evictor = new Evictor(executor, parts.steadyMs, parts.noteEviction ?? (() => {}));
   const facts = { ...parts.facts, overMemory: () => executor.memory.isRefusing() };
   const dispatcher = new Dispatcher({

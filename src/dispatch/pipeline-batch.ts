@@ -66,6 +66,8 @@ export class PipelineBatch {
   private readonly took = new Float64Array(MOST_COMMANDS);
   /** By place in the pipeline: the result of CommandTiming.isExact. */
   private readonly exact = new Uint8Array(MOST_COMMANDS);
+  /** By place in the pipeline: the size of a timed command's reply. */
+  private readonly replyBytes = new Int32Array(MOST_COMMANDS);
   /** Where the reply of the last command begins. */
   lastReplyAt = 0;
   private stateBits = 0;
@@ -182,7 +184,7 @@ export class PipelineBatch {
     if (failed) this.replies.countFailure(last, start);
     for (let i = from; i < to; i++) {
       if (this.took[i] !== UNTIMED)
-        this.timing.ended(commands[i]!, args[i], this.took[i], this.exact[i] === 1, session);
+        this.timing.ended(commands[i]!, args[i], this.took[i], this.exact[i] === 1, session, this.replyBytes[i]);
     }
   }
 
@@ -242,7 +244,9 @@ export class PipelineBatch {
     this.exact[place] = timing.isExact(command.id) ? 1 : 0;
     const began = this.lastEndedMs === 0 ? timing.now() : this.lastEndedMs;
     if (this.firstBeganMs === 0) this.firstBeganMs = began;
+    const start = this.reply.pos;
     this.step(shard, command, args);
+    this.replyBytes[place] = this.reply.pos - start;
     this.lastEndedMs = timing.now();
     this.took[place] = this.lastEndedMs - began;
   }

@@ -48,6 +48,7 @@ export interface ThreadStart {
   slowLog: SlowLogMemory;
   aclLog: AclLogMemory;
   shardLoads: ShardLoadsMemory;
+  slotLoads: SharedArrayBuffer;
   users: UsersMemory;
   /** COMMANDLOG. */
   largeRequests: SlowLogMemory;

@@ -1,4 +1,5 @@
 /** Creates all memory that the threads of the process share. */
+
 import { totalmem } from 'node:os';
 import { Counters } from '../../native-free-shm/counters.ts';
 import { createAclLog } from '../acl/acl-log.ts';
@@ -14,10 +15,12 @@ import { COUNTER_NAMES } from '../admin/server-counters.ts';
 import { createServerSamples } from '../admin/server-samples.ts';
 import type { SettingsMemory, SettingsStore } from '../admin/settings-store.ts';
 import { createShardLoads } from '../admin/shard-loads.ts';
+import { createSlotLoads } from '../admin/slot-loads.ts';
 import { createSlowLog } from '../admin/slow-log.ts';
 import { createTopologyMemory } from '../cluster/topology.ts';
 import { random32 } from '../env/random.ts';
 import { createJournalMemory } from '../journal/journal-memory.ts';
+import { SLOTS } from '../keyspace/slot.ts';
 import type { ThreadStart } from '../messages/thread-messages.ts';
 import { createPubsubMemory } from '../pubsub/pubsub-memory.ts';
 import { newHistoryId } from '../replication/history-id.ts';
@@ -70,6 +73,7 @@ export function createProcessMemory(
     slowLog: createSlowLog(),
     aclLog: createAclLog(),
     shardLoads: createShardLoads(shards, workers),
+    slotLoads: createSlotLoads(SLOTS),
     users: createUsers(),
     largeRequests: createSlowLog(),
     largeReplies: createSlowLog(),

@@ -9,6 +9,7 @@ import { LatencyEvents } from '../admin/latency-events.ts';
 import { LatencyHistograms } from '../admin/latency-histograms.ts';
 import { ServerSamples } from '../admin/server-samples.ts';
 import { ShardLoads } from '../admin/shard-loads.ts';
+import { SlotLoads } from '../admin/slot-loads.ts';
 import { SlowLog } from '../admin/slow-log.ts';
 import { HotKeys } from '../command-api/hot-keys.ts';
 import type { ServerContext } from '../command-api/session.ts';
@@ -38,6 +39,8 @@ export function workerContext(
     latencyHistograms: new LatencyHistograms(start.latencyHistograms, start.worker),
     latencyEvents: new LatencyEvents(start.latencyEvents),
     shardLoads: new ShardLoads(start.shardLoads, start.worker),
+    slotLoads: new SlotLoads(start.slotLoads),
+    latches: access.latches,
     slowLog: new SlowLog(start.slowLog),
     aclLog: new AclLog(start.aclLog),
     ownCounters: worker.counters,

@@ -1,4 +1,5 @@
 /** CLUSTER, ASKING, READONLY and READWRITE. Without `cluster-ports` they reply like a Redis server with `cluster-enabled no`. */
+
 import type { CommandDocArgument, CommandSpec, FlagName, SessionHandler } from '../../command-api/spec.ts';
 import {
   block,
@@ -25,6 +26,7 @@ import {
   inCluster,
 } from './cluster-topology.ts';
 import { countKeysInSlot, getKeysInSlot, keySlot, shardOfSlotArgument } from './slot-keys.ts';
+import { slotStats } from './slot-stats.ts';
 
 const command = commandFamily('cluster');
 const SLOT = integer('slot');
@@ -48,6 +50,11 @@ const IN_SLOT = {
   shardChoice: shardOfSlotArgument,
   runsOnClientThread: true,
 } as const;
+
+const ORDER_OPTIONS = [
+  optional({ ...integer('limit'), token: 'LIMIT' }),
+  optional(oneOf('order', token('ASC'), token('DESC'))),
+];
 
 const REPORTS: CommandSpec[] = [
   report('slots', '3.0.0', 'Lists the ranges of slots with their nodes.', clusterSlots, {
@@ -90,6 +97,21 @@ const REPORTS: CommandSpec[] = [
     arguments: [SLOT, integer('count')],
     tips: NONDETERMINISTIC,
     run: getKeysInSlot,
+  }),
+  command('slot-stats', '8.2.0', -4, ['loading', 'stale'], [], {
+    summary: 'Returns the keys, time and traffic of slots.',
+    complexity: 'O(N) for N keys in the shards of the slots',
+    arguments: [
+      oneOf(
+        'filter',
+        { ...block('slotsrange', integer('start-slot'), integer('end-slot')), token: 'SLOTSRANGE' },
+        { ...block('orderby', text('metric'), ...ORDER_OPTIONS), token: 'ORDERBY' },
+      ),
+    ],
+    tips: [...NONDETERMINISTIC, 'request_policy:all_shards'],
+    reach: 'all',
+    runsOnClientThread: true,
+    run: slotStats,
   }),
 ];
 

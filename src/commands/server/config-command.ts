@@ -49,6 +49,7 @@ export function configResetstat(session: Session, _args: Args, reply: ReplyWrite
   samples.resetRates();
   commandStats.reset();
   errorStats.reset();
+  session.server.slotLoads.reset();
   latencyHistograms.reset();
   reply.ok();
 }

@@ -21,6 +21,7 @@ import { createServerSamples, ServerSamples } from '../../../src/admin/server-sa
 import { loadSettings } from '../../../src/admin/settings-parser.ts';
 import { SettingsStore, type SettingValues } from '../../../src/admin/settings-store.ts';
 import { createShardLoads, ShardLoads } from '../../../src/admin/shard-loads.ts';
+import { createSlotLoads, SlotLoads } from '../../../src/admin/slot-loads.ts';
 import { createSlowLog, SlowLog } from '../../../src/admin/slow-log.ts';
 import { REDIS_VERSION } from '../../../src/admin/version.ts';
 import { HotKeys } from '../../../src/command-api/hot-keys.ts';
@@ -38,6 +39,7 @@ import type { Evictor } from '../../../src/dispatch/evictor.ts';
 import type { Executor } from '../../../src/dispatch/executor.ts';
 import type { Watches } from '../../../src/dispatch/watches.ts';
 import type { Journal } from '../../../src/journal/journal.ts';
+import { SLOTS } from '../../../src/keyspace/slot.ts';
 import { readEvictionSettings } from '../../../src/net/eviction-settings.ts';
 import { loadUsers } from '../../../src/net/user-settings.ts';
 import { createPubsubMemory } from '../../../src/pubsub/pubsub-memory.ts';
@@ -290,6 +292,8 @@ export class InProcess {
       aclLog: new AclLog(createAclLog()),
       ownCounters: counters.own(0),
       topology: new SharedJson(new SharedArrayBuffer(64)),
+      slotLoads: new SlotLoads(createSlotLoads(SLOTS)),
+      latches: access.latches,
       shardLoads: new ShardLoads(createShardLoads(shards, 1), 0),
       slowLog,
       // a connection fills them, of which there is none here

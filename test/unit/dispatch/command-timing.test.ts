@@ -70,7 +70,7 @@ describe('timing of commands', () => {
   it('has an event of its own for the serving of who waits in blocking', () => {
     const { server } = steppingServer(0.003, { 'latency-monitor-threshold': '15' });
     const serve = (ms: number): void =>
-      server.timing.endUnblocked(COMMANDS.byName('blpop')!, Args.of('BLPOP', 'k', '0'), ms, { addr: '', name: '' });
+      server.timing.endUnblocked(COMMANDS.byName('blpop')!, Args.of('BLPOP', 'k', '0'), ms, { addr: '', name: '' }, 0);
     serve(14);
     expect(server.run('LATENCY', 'LATEST')).toBe('*0\r\n');
     serve(20);
