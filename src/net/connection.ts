@@ -346,6 +346,8 @@ export class Connection implements Peer, OutputOwner {
   serveInScript(buf: Buffer, args: Args): void {
     const { session, thread, reader, output, socket } = this;
     if (socket instanceof LocalSocket) return;
+    // it cannot leave before the script ends, and may bring SCRIPT KILL
+    if (this.isLeaving) this.moveTo(STAYS);
     const isIdle = !this.isPaused && !this.hasBacklog && this.input.buf === null && output.bytes === 0;
     if (!isIdle || session.isExecuting || this.inputEnded) return;
     const end = readNow(socket, buf);

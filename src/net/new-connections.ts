@@ -16,6 +16,11 @@ const DENIED =
 const TOO_MANY = '-ERR max number of clients reached\r\n';
 /** A worker whose event loop has not turned for this long gets no new connections (rule "stuck workers"). */
 const STUCK_MS = 500;
+/**
+ * Further connections begin on all workers, because they may become subscribers or track keys, and then cannot move. The others move to
+ * the serving workers when they run commands.
+ */
+const FEW_CONNECTIONS = 16;
 
 export interface NewConnectionsParts {
   settings: SettingsStore;
@@ -118,7 +123,10 @@ export class NewConnections {
   private choose(port: PortKind): number {
     const all = Array.from({ length: this.parts.access.owners.inService }, (_, worker) => worker);
     const awake = all.filter((worker) => !this.isStuck(worker));
-    const candidates = awake.length > 0 ? awake.slice(0, port === 'tcp' ? this.parts.serving() : undefined) : all;
+    const candidates =
+      awake.length > 0
+        ? awake.slice(0, port === 'tcp' && this.open < FEW_CONNECTIONS ? this.parts.serving() : undefined)
+        : all;
     return candidates.reduce((best, worker) => (this.openOf(worker) < this.openOf(best) ? worker : best));
   }
 }

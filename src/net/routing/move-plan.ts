@@ -2,7 +2,7 @@
  * Decides which connections move in one round. A pure function of the workers' reports. Three reasons, in this order:
  *
  *   gather   its worker does not serve any more
- *   relieve  its worker is busy, and another one has much less to do
+ *   relieve  its worker is busy, and another one has much less to do, or far fewer connections
  *   home     most of its commands use the shards of another worker, and its worker meets busy latches
  *
  * Invariant 1: no move takes a worker past its fair share of the active connections. A full worker gives one connection in exchange.
@@ -13,6 +13,8 @@ import type { ConnectionLoad, LoadReport, MoveOrder } from '../../messages/routi
 /** A worker is relieved if its busy share is above BUSY, and GAP above that of another one. */
 const BUSY = 0.7;
 const GAP = 0.3;
+/** Or if it has this many times its fair share of connections. */
+const CROWDED = 1.5;
 /** A move costs three threads some 50 µs each. */
 const MOST_MOVES = 128;
 
@@ -41,6 +43,7 @@ export function planMoves(reports: readonly (LoadReport | null)[], serving: numb
   const plan = new MovePlan(targets, Math.ceil(active / targets.length));
   for (const place of places) if (place.worker >= serving) plan.gather(place);
   for (const place of targets) if (isOverloaded(place.busy, plan.leastBy('busy').busy)) plan.relieve(place);
+  for (const place of targets) if (place.busy > BUSY) plan.thinOut(place);
   for (const place of targets) if (place.isContended) plan.sendHome(place);
   return plan.moves;
 }
@@ -66,11 +69,19 @@ class MovePlan {
   relieve(from: Place): void {
     const isAtHome = (connection: ConnectionLoad): number => +(this.homeOf(connection) === from);
     for (const connection of [...from.movable].sort((a, b) => isAtHome(a) - isAtHome(b))) {
-      const to = this.leastBy('busy');
+      const open = this.targets.filter((place) => place.active < this.fairShare || place.movable.size > 0);
+      const to = this.leastBy('busy', open);
       // the gap must shrink clearly, and an exchange of equals changes nothing
       const helps = (shift: number): boolean => shift > connection.load / 2 && shift < (from.busy - to.busy) * 0.75;
       this.tryMove(connection, from, to, helps);
     }
+  }
+
+  /** Saturated workers all look the same, but the clients of a crowded one wait longer. */
+  thinOut(from: Place): void {
+    for (const connection of [...from.movable].reverse())
+      if (from.active > this.fairShare * CROWDED + 1)
+        this.tryMove(connection, from, this.leastBy('active'), () => true);
   }
 
   sendHome(from: Place): void {
@@ -84,8 +95,8 @@ class MovePlan {
     }
   }
 
-  leastBy(measure: 'busy' | 'active'): Place {
-    return this.targets.reduce((least, place) => (place[measure] < least[measure] ? place : least));
+  leastBy(measure: 'busy' | 'active', among = this.targets): Place {
+    return among.reduce((least, place) => (place[measure] < least[measure] ? place : least));
   }
 
   /** If the owner does not serve, all connections that use its shards still meet at one worker. */

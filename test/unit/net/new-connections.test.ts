@@ -86,3 +86,9 @@ test('a connection that moves counts for its new worker, which is in service and
   expect(connections.pass(0, 1)).toBe(0);
   expect(connections.open).toBe(4);
 });
+
+test('many connections begin on all workers', () => {
+  const { connections, connect } = setUp(3, 100, 1);
+  connections.acceptAll();
+  expect(connect(20).slice(15)).toEqual([0, 1, 2, 1, 2]);
+});

@@ -67,6 +67,12 @@ describe('moves', () => {
     expect(countsOf(clients)).toEqual([12, 12, 12, 12]);
   });
 
+  test('a crowded worker gives connections away although all are saturated', () => {
+    const clients = [...some(37, 0, 1 / 37), ...[1, 2, 3].flatMap((worker) => some(1, worker, 1))];
+    round(clients, 4);
+    expect(countsOf(clients)[0]).toBeLessThanOrEqual(16);
+  });
+
   test('two heavy connections part, even if the counts are even', () => {
     const clients = [...some(2, 0, 0.45), ...some(2, 1, 0.01)];
     round(clients, 2);
