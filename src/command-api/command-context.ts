@@ -22,6 +22,7 @@ import { NOTIFY, PROCESS, SHARD } from '../shard/shared-memory.ts';
 import type { Command } from './command.ts';
 import { DurabilityRules } from './durability-rules.ts';
 import { removeExpiredKey } from './expired-keys.ts';
+import { KeyChanges } from './key-changes.ts';
 import { LargeValues } from './large-values.ts';
 import { MemoryRules } from './memory-rules.ts';
 import { type ChangeListeners, ModifiedKeys, reportNewKeys } from './modified-keys.ts';
@@ -52,6 +53,8 @@ export interface CommandContextParts {
   random32: () => number;
   /** From another context of this thread, whose operation also reports the keys that this one changes. */
   modified?: ModifiedKeys;
+  /** From another context of this thread. */
+  keyChanges?: KeyChanges;
 }
 
 export class CommandContext {
@@ -110,6 +113,9 @@ export class CommandContext {
   reads: ReadTracking | null = null;
   /** Keys that the operation has changed, if `listening` is not 0. */
   readonly modified: ModifiedKeys;
+  readonly keyChanges: KeyChanges;
+  /** `keyChanges`, if it was on when the operation began. */
+  changes: KeyChanges | null = null;
   /** proto-max-bulk-len: the longest string, in bytes. */
   maxBulkBytes = 0;
 
@@ -139,6 +145,7 @@ export class CommandContext {
     this.reply = parts.reply;
     this.random = parts.random32;
     this.modified = parts.modified ?? new ModifiedKeys();
+    this.keyChanges = parts.keyChanges ?? new KeyChanges(parts.spaces.length);
     this.ks = parts.spaces[0];
     this.held = new Int32Array(parts.spaces.length);
   }
@@ -182,6 +189,7 @@ export class CommandContext {
     this.dirty = 0;
     this.hasExplicitEffects = false;
     this.listening = this.listeners === null ? 0 : this.interest();
+    this.changes = this.keyChanges.isOn ? this.keyChanges : null;
     this.refreshRules();
   }
 
@@ -214,6 +222,7 @@ export class CommandContext {
    */
   publish(): boolean {
     const isRecorded = this.records.publish(this);
+    this.changes?.clear();
     if (this.modified.count !== 0) {
       this.listeners!.touched(this);
       this.modified.clear();
@@ -224,6 +233,7 @@ export class CommandContext {
   /** Drops staged records and changed keys, because the operation has undone its changes. */
   discardEffects(): void {
     this.records.discard();
+    this.changes?.clear();
     this.dirty = 0;
     this.hasExplicitEffects = false;
     this.modified.clear();
@@ -426,6 +436,12 @@ export class CommandContext {
   effectInAll(db: number, argc: number): RecordWriter {
     this.hasExplicitEffects = true;
     return this.records.startForAll(this, db, argc);
+  }
+
+  /** Starts a record on entry `h` that is not the effect of a command: expiry, eviction. */
+  recordOnEntry(ks: Keyspace, db: number, h: number, argc: number): RecordWriter {
+    this.changes?.addKey(ks.shard, ks.hashOf(h));
+    return this.records.start(this, ks, db, argc);
   }
 
   /** The effect `DEL key`. */

@@ -21,7 +21,7 @@ export function removeExpiredKey(ctx: CommandContext, ks: Keyspace, db: number, 
   // commands that write have waited for the journal at the gate, and need the key removed
   if (!ctx.writes && ctx.records.isBehind(ks.shard, ctx.nowMs)) return false;
   ks.key(h);
-  const record = ctx.records.start(ctx, ks, db, 2);
+  const record = ctx.recordOnEntry(ks, db, h, 2);
   record.argText('DEL');
   record.arg(ks.kBuf, ks.kStart, ks.kEnd);
   if (ctx.listening !== 0) {
@@ -45,7 +45,7 @@ export function removeExpiredFields(ctx: CommandContext, ks: Keyspace, db: numbe
   hashes.open(ks.structure(h), ks.encodingOf(h), ctx.nowMs);
   hashes.collectLapsed(most, expiredFields);
   ks.key(h);
-  const record = ctx.records.start(ctx, ks, db, 2 + expiredFields.length);
+  const record = ctx.recordOnEntry(ks, db, h, 2 + expiredFields.length);
   record.argText('HDEL');
   record.arg(ks.kBuf, ks.kStart, ks.kEnd);
   for (const field of expiredFields) {

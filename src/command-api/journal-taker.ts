@@ -71,11 +71,12 @@ export class JournalTaker extends RecordTaker {
     if (ctx.heldCount > 1 || ctx.isBatch) journal.transactionOpen();
   }
 
-  override publish(): boolean {
+  override publish(ctx: CommandContext): boolean {
     const count = this.openCount;
     if (count === 0) return false;
     this.openCount = 0;
-    publishTransaction(this.open, count);
+    if (ctx.changes === null) publishTransaction(this.open, count);
+    else ctx.changes.publish(this.open, count, ctx.rules?.hasAlways === true);
     return true;
   }
 

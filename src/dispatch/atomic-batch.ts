@@ -113,8 +113,8 @@ export class AtomicBatch {
 
   private begin(reply: ReplyWriter): void {
     const { executor, ctx } = this;
-    for (let i = 0; i < ctx.heldCount; i++) executor.batch.touch(ctx.held[i]);
     ctx.begin(ctx.args, reply, 0, executor.enterShards(), false);
+    for (let i = 0; i < ctx.heldCount; i++) executor.touch(ctx.held[i]);
     ctx.isBatch = true;
     ctx.mayBlock = false;
   }
@@ -160,7 +160,7 @@ export class AtomicBatch {
       this.executor.f64s[latched[i]][NEWEST_MS] = this.ctx.nowMs;
       this.ctx.spaces[latched[i]].clock = clock;
       this.ctx.listening |= this.ctx.headerWords[latched[i]][SHARD.interest];
-      this.executor.batch.touch(latched[i]);
+      this.executor.touch(latched[i]);
     }
     return true;
   }

@@ -5,12 +5,17 @@
 import type { Command } from '../command-api/command.ts';
 import { WrittenReplies } from './written-replies.ts';
 
+/** As a position: the head of the journal when the batch ends. */
+export const HEAD = Number.POSITIVE_INFINITY;
+
 export class BatchEffects {
   /** The shards, each once, in the first `touchedCount` places. */
   readonly touched: Int32Array;
   touchedCount = 0;
   /** By shard: 1 if replies may have to wait until its journal is synced. */
   readonly waits: Uint8Array;
+  /** By touched shard: the replies show no change behind this position of its journal. */
+  readonly shown: Float64Array;
   /** The batch changed data. */
   wrote = false;
   /** The replies that acknowledge changes. */
@@ -20,18 +25,23 @@ export class BatchEffects {
   constructor(shards: number) {
     this.touched = new Int32Array(shards);
     this.waits = new Uint8Array(shards);
+    this.shown = new Float64Array(shards);
     this.marks = new Uint8Array(shards);
   }
 
-  /** The batch has read or changed this shard. */
-  touch(shard: number): void {
+  /** The batch has read or changed this shard, and shows its changes up to `position`. */
+  touch(shard: number, position = HEAD): void {
     this.waits[shard] = 1;
-    this.mark(shard);
+    this.mark(shard, position);
   }
 
   /** The same without `waits`, which depends on the durability rules of the keys. */
-  mark(shard: number): void {
-    if (this.marks[shard] !== 0) return;
+  mark(shard: number, position = HEAD): void {
+    if (this.marks[shard] !== 0) {
+      if (position > this.shown[shard]) this.shown[shard] = position;
+      return;
+    }
+    this.shown[shard] = position;
     this.marks[shard] = 1;
     this.touched[this.touchedCount++] = shard;
   }

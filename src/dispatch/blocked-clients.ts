@@ -378,6 +378,8 @@ export class BlockedClients implements WaitingClients {
     if (session.peer === null) return;
     this.clients.setFlag(session.record, CLIENT_FLAG.waiting, false);
     for (const shard of shards) executor.batch.touch(shard);
+    // also a timeout shows something: that the keys were empty
+    for (const { shard } of blocked.requests) executor.batch.touch(shard);
     const start = reply.mark();
     if (wrote) executor.batch.noteWrite(command, start);
     const kept = reply.resp;

@@ -152,6 +152,7 @@ export function createWorker(parts: WorkerParts): Worker {
     ...{ ...parts, spaces: access.spaces, shardOfSlot: access.shardOfSlot, takers: recordTakers(parts) },
     stream: streamTaker(parts),
     modified: ctx.modified,
+    keyChanges: ctx.keyChanges,
   });
   const readyKeys = new ReadyKeys({
     ...{

@@ -20,8 +20,9 @@ export function noteWaits(
   waits: Uint8Array,
 ): void {
   const rules = ctx.rules!;
-  // a command without key arguments can show any key; the second database of MOVE and COPY can have a rule of its own
-  if (keys <= 0 || (rules.hasDatabases && command.spec.otherDatabase !== undefined)) {
+  const showsAnyKey = keys <= 0 || (command.spec.readsUnnamedKeys?.(args) ?? null) !== null;
+  // the second database of MOVE and COPY can have a rule of its own
+  if (showsAnyKey || (rules.hasDatabases && command.spec.otherDatabase !== undefined)) {
     for (let i = 0; i < ctx.heldCount; i++) waits[ctx.held[i]] = 1;
     return;
   }

@@ -222,7 +222,7 @@ export class Evictor {
   private remove(ks: Keyspace, db: number, h: number): void {
     const { ctx } = this;
     ks.key(h);
-    const record = ctx.records.start(ctx, ks, db, 2);
+    const record = ctx.recordOnEntry(ks, db, h, 2);
     record.argText('DEL');
     record.arg(ks.kBuf, ks.kStart, ks.kEnd);
     ks.key(h);

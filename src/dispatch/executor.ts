@@ -30,6 +30,7 @@ import { CommandLatches, type CommandLatchParts } from './command-latches.ts';
 import { noteWaits } from './durability-waits.ts';
 import type { MemoryBudget } from './memory-budget.ts';
 import { ShardRouter } from './shard-router.ts';
+import { ShownKeys } from './shown-keys.ts';
 
 /** Outcomes of `execute`. */
 export const DONE = 0;
@@ -84,6 +85,7 @@ export class Executor {
   clockMs = 0;
   readonly memory: MemoryBudget;
   private readonly journals: readonly Journal[];
+  private readonly shown: ShownKeys;
   private readonly headers: readonly ShardHeader[];
   private readonly stateWords: Int32Array;
   private readonly fail: (error: unknown) => never;
@@ -101,6 +103,7 @@ export class Executor {
     this.router = new ShardRouter(ctx, parts.hasher);
     this.latching = new CommandLatches(parts);
     this.batch = parts.batch ?? new BatchEffects(parts.latches.length);
+    this.shown = new ShownKeys(ctx, parts.journals, this.router, this.batch);
     this.memory = parts.memory;
     this.usage = ctx.ks.usage;
     this.large = ctx.large;
@@ -162,7 +165,7 @@ export class Executor {
     const { ctx, batch } = this;
     ctx.begin(args, reply, db, this.enterShards(), noTouch);
     if (ctx.rules !== null) this.touchRuled(command, args);
-    else for (let i = 0; i < ctx.heldCount; i++) batch.touch(ctx.held[i]);
+    else for (let i = 0; i < ctx.heldCount; i++) this.touch(ctx.held[i]);
     if ((ctx.listening & SETTLING) !== 0) return this.giveWay();
     const start = reply.pos;
     this.runCommand(command, args, reply);
@@ -174,6 +177,11 @@ export class Executor {
 
   // ---- the common path of all commands
 
+  /** After `ctx.begin`: the operation has latched this shard for commands, whose replies may have to wait for its journal. */
+  touch(shard: number): void {
+    this.batch.touch(shard, this.shown.atStart(shard));
+  }
+
   /**
    * Runs a command whose shards are latched, after `ctx.begin`: reserves memory, runs the handler, signals the keys that it has changed and
    * read, and stages its effects. If the handler throws before its first change, the reply is an error.
@@ -184,11 +192,14 @@ export class Executor {
     const signalled = ctx.modified.count;
     const pinned = large.pinned;
     const mutations = this.mutations();
+    const { changes } = ctx;
+    const additions = changes === null ? 0 : changes.additions;
     try {
       if ((ctx.writes = command.isWrite) && !this.reserve(command, args)) reply.error(this.roomError);
       else command.run!(ctx, args, reply);
       if (ctx.listening !== 0) this.signalUnsignalled(command, args, signalled);
       if (ctx.reads !== null && ctx.reads.readerWorker >= 0) this.noteReads(command, args, ctx.reads);
+      if (changes !== null) this.shown.note(command, args, changes, additions);
       ctx.stageEffects(command);
     } catch (error) {
       if (this.mutations() !== mutations || ctx.hasExplicitEffects) this.poison(error);
@@ -307,7 +318,7 @@ export class Executor {
    */
   private touchRuled(command: Command, args: Args): void {
     const { ctx, router, batch } = this;
-    for (let i = 0; i < ctx.heldCount; i++) batch.mark(ctx.held[i]);
+    for (let i = 0; i < ctx.heldCount; i++) batch.mark(ctx.held[i], this.shown.atStart(ctx.held[i]));
     const keys = router.keysOf(command, args);
     noteWaits(ctx, this.journals, command, args, router.keyArgs, keys, batch.waits);
   }

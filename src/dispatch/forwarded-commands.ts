@@ -14,6 +14,7 @@ import {
   MESSAGE,
   replyBytesStart,
   replyMessageBytes,
+  replyPosition,
   replyShard,
   replyShards,
   replyWrote,
@@ -77,7 +78,8 @@ export class ForwardedCommands {
     this.freeRequests.push(request);
     if (session === null || session.peer === null) return;
     const command = executor.commands.byId[session.lastCommand];
-    for (let i = replyShards(buf, start) - 1; i >= 0; i--) executor.batch.touch(replyShard(buf, start, i));
+    for (let i = replyShards(buf, start) - 1; i >= 0; i--)
+      executor.batch.touch(replyShard(buf, start, i), replyPosition(buf, start, i));
     const mark = reply.mark();
     if (replyWrote(buf, start)) executor.batch.noteWrite(command, mark);
     reply.raw(buf, replyBytesStart(buf, start), end);
@@ -91,12 +93,12 @@ export class ForwardedCommands {
    */
   sendReply(worker: number, request: number, start: number): void {
     const { transport, executor, reply } = this.parts;
-    const { touched, touchedCount, wrote } = executor.batch;
+    const { touched, touchedCount, shown, wrote } = executor.batch;
     if (replyMessageBytes(touchedCount, reply.pos - start) > transport.maxMessageBytes(worker)) {
       reply.rewind(start);
       reply.error(REPLY_TOO_LONG);
     }
-    const message = encodeReply(request, touched, touchedCount, wrote, reply.buf, start, reply.pos);
+    const message = encodeReply(request, touched, touchedCount, shown, wrote, reply.buf, start, reply.pos);
     reply.rewind(start);
     executor.batch.clear();
     transport.send(worker, MESSAGE.reply, message);

@@ -233,7 +233,7 @@ export class PipelineBatch {
       return false;
     }
     ctx.reads?.begin(session, false);
-    executor.batch.touch(shard);
+    executor.touch(shard);
     return true;
   }
 

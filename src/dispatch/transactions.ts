@@ -124,6 +124,8 @@ export class Transactions {
     if (outcome !== DONE) return outcome;
     const mark = reply.pos;
     const broken = watches.broken(session, executor.ctx.nowMs);
+    // the null reply shows that a watched key has changed
+    if (broken) for (const { shard } of session.watched) executor.batch.touch(shard);
     watches.endLatched(session);
     if (broken) {
       reply.nullArray();

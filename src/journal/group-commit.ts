@@ -53,6 +53,8 @@ export class GroupCommit {
   private readonly heads: Float64Array;
   /** By shard: 1 if a thread has requested a sync of it in this round. */
   private readonly requested: Uint8Array;
+  /** Number of the last round that this thread ran. */
+  private ownRound = 0;
   private readonly bits = new BigInt64Array(1);
   private readonly bitsAsFloat = new Float64Array(this.bits.buffer);
 
@@ -90,6 +92,10 @@ export class GroupCommit {
     this.finish(false, false);
   }
 
+  ranLastRound(): boolean {
+    return this.ownRound === this.f64[GLOBAL.statistics + SYNC_STATISTIC.rounds];
+  }
+
   /** Is a round running? It will ring all threads that have registered. */
   isRunning(): boolean {
     return Atomics.load(this.i32, GLOBAL.round) !== 0;
@@ -123,7 +129,7 @@ export class GroupCommit {
   }
 
   private roundAlone(due: boolean, all: boolean): boolean {
-    this.statistic(SYNC_STATISTIC.rounds, 1);
+    this.ownRound = ++this.f64[GLOBAL.statistics + SYNC_STATISTIC.rounds];
     this.moveAges();
     this.takeRequests();
     this.control.captureHeads(this.heads);

@@ -21,6 +21,7 @@
 
 import { type ChainWords, resetChain } from '../../native-free-shm/block-chain.ts';
 import { sharedBytes } from '../../native-free-shm/shared-bytes.ts';
+import { createChangeTables } from './change-table.ts';
 
 export const GLOBAL_BYTES = 4096;
 const DATA_OFFSET = 1024;
@@ -121,6 +122,8 @@ export const PART_WORDS = 2;
 export interface JournalMemory {
   control: SharedArrayBuffer;
   chains: SharedArrayBuffer[][];
+  /** change-table.ts */
+  changes: SharedArrayBuffer;
   shards: number;
   blockBytes: number;
   blocks: number;
@@ -164,7 +167,18 @@ export function createJournalMemory(shards: number, options: JournalMemoryOption
     chains.push(segments);
   }
   const control = new SharedArrayBuffer(GLOBAL_BYTES + shards * areaBytes(blocks));
-  const memory: JournalMemory = { control, chains, shards, blockBytes, blocks, backlogBytes, firstShard, lanes };
+  const changes = createChangeTables(shards);
+  const memory: JournalMemory = {
+    control,
+    chains,
+    changes,
+    shards,
+    blockBytes,
+    blocks,
+    backlogBytes,
+    firstShard,
+    lanes,
+  };
   for (let shard = 0; shard < shards; shard++) {
     const words = new JournalWords(memory, shard);
     words.i32[words.fd] = -1;
@@ -308,7 +322,7 @@ export function releaseWord(i32: Int32Array, word: number): void {
 
 /**
  * Opens the journal of a shard, before other threads use it, or under the shard's latch when all its records are written. If the journal
- * was open before, the new position must not be less than its head, because waiting replies have positions.
+ * was open before, the new position must not be less than its head, because waiting replies and the change table have positions.
  */
 export function openJournal(memory: JournalMemory, shard: number, start: JournalStart): void {
   const words = new JournalWords(memory, shard);

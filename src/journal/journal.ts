@@ -15,6 +15,7 @@
  *              the heads; publish reads the word *after* it has stored the head. So one of the two sees the other.
  */
 import { errnoText, type Files } from '../env/files.ts';
+import { ChangeTable } from './change-table.ts';
 import { JournalDrain } from './journal-drain.ts';
 import {
   GLOBAL,
@@ -40,6 +41,7 @@ const MARK_WORD = '#SKEIN-TX ';
 
 export class Journal extends RecordLog {
   readonly shard: number;
+  readonly changes: ChangeTable;
   private readonly words: JournalWords;
   private readonly i32: Int32Array;
   private readonly f64: Float64Array;
@@ -56,6 +58,7 @@ export class Journal extends RecordLog {
     const words = new JournalWords(memory, shard);
     super(memory.chains[shard], memory, words);
     this.shard = memory.firstShard + shard;
+    this.changes = new ChangeTable(memory.changes, shard);
     this.words = words;
     this.i32 = words.i32;
     this.f64 = words.f64;
@@ -89,6 +92,11 @@ export class Journal extends RecordLog {
     }
     this.beginRecords(i32[words.db]);
     this.nowMs = nowMs;
+  }
+
+  /** As `head`, without atomic operations. */
+  latchedHead(): number {
+    return this.f64[this.words.head];
   }
 
   /** Makes all appended records visible at once. */

@@ -3,14 +3,14 @@
  *
  *   FORWARD   u32 request | u32 command id | u32 db | u32 flags (bits 0..1 RESP version, bit 2 no-touch, bit 3 tracked reads)
  *             u32 argc | i32 client record | u32 lengths[argc] | bytes
- *   REPLY     u32 request | u32 count, bit 31: the command changed data | u32 shards[count] | reply bytes for the client
+ *   REPLY     u32 request | u32 count, bit 31: the command changed data | count × (u32 shard | f64 position) | reply bytes for the client
  *   SERVED    f64 session id | i32 ticket | u32 kind | i32 shard whose request was dropped, -1: none | u32 count, bit 31 as above
  *             f64 ms that the command ran | u32 shards[count] | reply bytes
  *
  * SERVED ends the waiting of a blocked client (rule "serve before release"); the sender has taken the client's claim word.
  *
  * The shards of a REPLY or a SERVED are those whose changes it shows: the client gets the reply when their journals are as durable as
- * their policies require (rule "durable before visible").
+ * their policies require (rule "durable before visible"). A REPLY shows them up to a position only (BatchEffects.shown).
  *
  * `request` identifies the waiting connection of the sender of a FORWARD; the REPLY returns it.
  */
@@ -22,6 +22,7 @@ export const SERVED_KIND = { reply: 0, timeout: 1, error: 2 } as const;
 
 const FORWARD_HEADER_BYTES = 24;
 const REPLY_HEADER_BYTES = 8;
+const REPLY_SHARD_BYTES = 12;
 const SERVED_HEADER_BYTES = 32;
 const NO_TOUCH = 4;
 const TRACKS = 8;
@@ -34,12 +35,17 @@ export function replyShards(buf: Buffer, start: number): number {
 
 /** The i-th of these shards. */
 export function replyShard(buf: Buffer, start: number, i: number): number {
-  return buf.readUInt32LE(start + REPLY_HEADER_BYTES + i * 4);
+  return buf.readUInt32LE(start + REPLY_HEADER_BYTES + i * REPLY_SHARD_BYTES);
+}
+
+/** The position up to which the reply shows the changes of the i-th shard. */
+export function replyPosition(buf: Buffer, start: number, i: number): number {
+  return buf.readDoubleLE(start + REPLY_HEADER_BYTES + i * REPLY_SHARD_BYTES + 4);
 }
 
 /** Start of the reply bytes. */
 export function replyBytesStart(buf: Buffer, start: number): number {
-  return start + REPLY_HEADER_BYTES + replyShards(buf, start) * 4;
+  return start + REPLY_HEADER_BYTES + replyShards(buf, start) * REPLY_SHARD_BYTES;
 }
 
 /** Did the command change data? */
@@ -49,7 +55,7 @@ export function replyWrote(buf: Buffer, start: number): boolean {
 
 /** Length of a REPLY. */
 export function replyMessageBytes(shardCount: number, replyBytes: number): number {
-  return REPLY_HEADER_BYTES + shardCount * 4 + replyBytes;
+  return REPLY_HEADER_BYTES + shardCount * REPLY_SHARD_BYTES + replyBytes;
 }
 
 /** Length of a FORWARD. */
@@ -122,11 +128,12 @@ export function decodeForward(buf: Buffer, start: number, end: number): Forward 
   };
 }
 
-/** Encodes a REPLY with the bytes reply[start, end), which show changes in the first `shardCount` of `shards`. */
+/** Encodes a REPLY with the bytes reply[start, end), which show changes in the first `shardCount` of `shards`. `positions`: by shard. */
 export function encodeReply(
   request: number,
   shards: Int32Array,
   shardCount: number,
+  positions: Float64Array,
   wrote: boolean,
   reply: Buffer,
   start: number,
@@ -135,8 +142,12 @@ export function encodeReply(
   const out = Buffer.allocUnsafe(replyMessageBytes(shardCount, end - start));
   out.writeUInt32LE(request, 0);
   out.writeUInt32LE((wrote ? shardCount | WROTE : shardCount) >>> 0, 4);
-  for (let i = 0; i < shardCount; i++) out.writeUInt32LE(shards[i], REPLY_HEADER_BYTES + i * 4);
-  reply.copy(out, REPLY_HEADER_BYTES + shardCount * 4, start, end);
+  for (let i = 0; i < shardCount; i++) {
+    const at = REPLY_HEADER_BYTES + i * REPLY_SHARD_BYTES;
+    out.writeUInt32LE(shards[i], at);
+    out.writeDoubleLE(positions[shards[i]], at + 4);
+  }
+  reply.copy(out, REPLY_HEADER_BYTES + shardCount * REPLY_SHARD_BYTES, start, end);
   return out;
 }
 

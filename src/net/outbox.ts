@@ -23,6 +23,7 @@ import { withErrors } from '../dispatch/written-replies.ts';
 import type { Journal } from '../journal/journal.ts';
 import type { SharedPushes } from '../pubsub/push-listener.ts';
 import type { ReplyWriter } from '../resp/reply-writer.ts';
+import type { SyncPacing } from './sync-pacing.ts';
 
 /** Where the outbox sends the output of a connection. */
 export interface OutputSink {
@@ -80,8 +81,7 @@ export interface OutboxParts {
   unsaved: () => Buffer;
   /** Runs a function in the next event loop iteration. */
   schedule: (run: () => void) => void;
-  /** A sync is delayed for at most this many event loop iterations, to collect more outputs that wait for it. */
-  mostGatherTurns: () => number;
+  pacing: SyncPacing;
 }
 
 interface Staged {
@@ -100,8 +100,6 @@ const NO_STAMPS: number[] = [];
 const LONG_OUTPUT_BYTES = 32 * 1024;
 /** More staged bytes would not fit into the processor's caches. */
 const MOST_STAGED_BYTES = 128 * 1024;
-/** Enough outputs for one sync. */
-const MOST_GATHERED = 64;
 
 export class Outbox {
   private readonly parts: OutboxParts;
@@ -124,9 +122,6 @@ export class Outbox {
   private drainsNeeded = 0;
   /** A staged range must be durable before it leaves. */
   private waitingStaged = false;
-  /** Staged outputs when the sync was delayed last, and how often it was delayed. */
-  private gathered = 0;
-  private gatherTurns = 0;
   /** By shard, while another thread writes the journal: the position that must be in the file; -1: not read yet. */
   private readonly drainTo: Float64Array;
   /** Connections with held outputs. */
@@ -160,7 +155,7 @@ export class Outbox {
     const reply = this.reply;
     const wrote = batch.wrote;
     const writtenFrom = batch.written.endBatch();
-    const stamps = batch.touchedCount === 0 ? NO_STAMPS : this.checkTouched();
+    const stamps = batch.touchedCount === 0 ? NO_STAMPS : this.checkTouched(sink);
     if (reply.pos === start) return pushes?.flush();
     const mayLeave = pushes === null && !this.isOvertaken;
     const free = mayLeave && this.drainsNeeded === 0 && stamps === NO_STAMPS && sink.heldOutputs.length === 0;
@@ -203,22 +198,27 @@ export class Outbox {
   }
 
   /** Notes which journals must be drained for the batch, and clears it. Returns the stamps that must be durable. */
-  private checkTouched(): number[] {
+  private checkTouched(sink: OutputSink): number[] {
     const { batch } = this;
     this.parts.ctx.refreshRules();
     let stamps = NO_STAMPS;
     let enabled = false;
+    let mayWait = false;
     for (let i = 0; i < batch.touchedCount; i++) {
       const shard = batch.touched[i];
       const journal = this.journals[shard];
       if (!journal.enabled) continue;
       enabled = true;
       if (journal.undrained()) this.needDrain(shard);
-      if (this.mustWait(shard) && journal.durable() < journal.head()) {
-        if (stamps === NO_STAMPS) stamps = [];
-        stamps.push(shard, journal.head());
-      }
+      if (!this.mustWait(shard)) continue;
+      mayWait = true;
+      const position = Math.min(batch.shown[shard], journal.head());
+      if (journal.durable() >= position) continue;
+      if (stamps === NO_STAMPS) stamps = [shard, position];
+      else stamps.push(shard, position);
     }
+    if (stamps !== NO_STAMPS) this.parts.pacing.noteWaiter(sink);
+    else if (mayWait && !batch.wrote) this.parts.pacing.noteReader(sink);
     batch.clear();
     // recovery cuts a transaction that is not in all files, and with it all records after its parts
     if (enabled && this.journals[0].partsUndrained()) this.needAllDrained();
@@ -286,8 +286,8 @@ export class Outbox {
   /** Drains the journals that staged outputs depend on, then sends or holds the outputs. */
   readonly flush = (): void => {
     this.scheduled = false;
-    if (this.waitingStaged && !this.isRuled) {
-      if (this.gathersMore()) return;
+    if (this.waitingStaged && !this.isRuled && !this.parts.pacing.leavesSync()) {
+      if (this.parts.pacing.gathersMore(this.stagedCount + this.firstCount)) return this.scheduleFlush();
       this.durability.syncHere();
     }
     this.waitingStaged = false;
@@ -295,23 +295,6 @@ export class Outbox {
     if (busy >= 0) this.flushAfter(busy);
     else this.sendStaged();
   };
-
-  /**
-   * Delays the sync for a few event loop iterations while each of them adds outputs that wait for it: a sync costs as much as a dozen
-   * commands. Without the delay, half of the clients would always wait for the sync of the other half.
-   */
-  private gathersMore(): boolean {
-    const count = this.stagedCount + this.firstCount;
-    if (count > this.gathered && count < MOST_GATHERED && this.gatherTurns < this.parts.mostGatherTurns()) {
-      this.gathered = count;
-      this.gatherTurns++;
-      this.scheduleFlush();
-      return true;
-    }
-    this.gathered = 0;
-    this.gatherTurns = 0;
-    return false;
-  }
 
   /** Sends copies of staged outputs while a slow script keeps the event loop busy. The reply buffer does not change. */
   sendInScript(): void {
@@ -445,7 +428,7 @@ export class Outbox {
     this.releaseScheduled = false;
     if (this.holders.size === 0) return;
     this.releaseDurable();
-    if (this.holders.size > 0 && !this.isRuled) {
+    if (this.holders.size > 0 && !this.isRuled && !this.parts.pacing.hasReaders) {
       this.durability.syncHere();
       this.releaseDurable();
     }

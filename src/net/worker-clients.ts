@@ -227,6 +227,10 @@ export class WorkerClients {
     this.connections.clear();
   }
 
+  get count(): number {
+    return this.connections.size;
+  }
+
   /** Output waits in the outbox. */
   get owesOutput(): boolean {
     for (const connection of this.connections.values()) if (connection.owesOutput) return true;

@@ -46,6 +46,10 @@ export class WorkerDurability implements Durability {
     this.groupCommit.runIfFast();
   }
 
+  syncsAlone(): boolean {
+    return this.groupCommit.ranLastRound();
+  }
+
   diskBroken(): boolean {
     return this.control.state !== 0;
   }

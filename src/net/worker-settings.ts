@@ -7,6 +7,12 @@ import { readConnectionLimits } from './connection-limits.ts';
 import { readEvictionSettings } from './eviction-settings.ts';
 import type { WorkerThread } from './worker-thread.ts';
 
+/** Some shard or durability rule has the policy `always`. */
+function mayHoldReplies({ settings }: WorkerThread): boolean {
+  const names = ['appendfsync', 'shard-appendfsync', 'durability-rule'] as const;
+  return settings.number('appendonly') !== 0 && names.some((name) => settings.text(name).split(' ').includes('always'));
+}
+
 export function copySettings(worker: WorkerThread): void {
   const { settings, executor, dispatcher, outbox, latency, limits, pushes, slowScripts } = worker;
   readSizeLimits(settings, worker.access.limits);
@@ -22,6 +28,7 @@ export function copySettings(worker: WorkerThread): void {
   worker.clientMemory.setLimit(limit, executor.clockMs);
   executor.ctx.maxBulkBytes = limits.bulkBytes;
   dispatcher.ringMode = enumWord('cross-shard', settings.number('cross-shard')) === 'ring';
+  executor.ctx.keyChanges.isOn = mayHoldReplies(worker);
   worker.timing.refresh();
   latency.thresholdMs = settings.number('latency-monitor-threshold');
   outbox.watchDrain = latency.thresholdMs > 0 ? (drain) => latency.time('aof-write', drain) : null;

@@ -45,6 +45,7 @@ import { LoadMeter } from './routing/load-meter.ts';
 import { SlowScriptPoller } from './slow-script-poller.ts';
 import { ReadBuffer } from './socket-adoption.ts';
 import { receiveSockets } from './socket-arrivals.ts';
+import { SyncPacing } from './sync-pacing.ts';
 import { TlsHandshakes } from './tls-handshakes.ts';
 import { TlsStore } from './tls-store.ts';
 import { WorkerClients } from './worker-clients.ts';
@@ -57,12 +58,6 @@ import { copySettings } from './worker-settings.ts';
 import { workerTasks } from './worker-tasks.ts';
 
 const LONGEST_TIMER_MS = 2 ** 30;
-/**
- * Event loop iterations for which a worker collects outputs before it syncs, measured. Several workers collect for each other, so each
- * needs fewer.
- */
-const GATHER_TURNS_ALONE = 8;
-const GATHER_TURNS = 2;
 
 export class WorkerThread implements ConnectionThread {
   readonly host: Host;
@@ -184,7 +179,7 @@ export class WorkerThread implements ConnectionThread {
       ...{ reply: this.reply, batch: executor.batch, ctx: executor.ctx, journals: durability.journals, durability },
       unsaved: () => this.unsaved(),
       schedule: host.soon,
-      mostGatherTurns: () => (access.owners.inService === 1 ? GATHER_TURNS_ALONE : GATHER_TURNS),
+      pacing: new SyncPacing({ connections: () => this.clients.count, syncsAlone: () => durability.syncsAlone() }),
     });
     const finished = (): void => void Atomics.add(access.process, PROCESS.finished + thread, 1);
     this.loadMeter = new LoadMeter(this.counters);

@@ -52,6 +52,8 @@ export interface RigOptions {
   shards?: number;
   arenaBytes?: number;
   maxMessageBytes?: number;
+  /** The journals of one worker, instead of the stubs. */
+  journals?: () => Journal[];
 }
 
 const RING_BYTES = 1 << 16;
@@ -120,6 +122,8 @@ export class RigClient {
   readonly pushes: string[] = [];
   /** Shards that the last reply was stamped with. */
   stamps: number[] = [];
+  /** By shard: the journal position that the last reply shows; 0: none. */
+  shown: number[] = [];
   /** How often a parked command turned out to wait in blocking. */
   waits = 0;
 
@@ -132,6 +136,7 @@ export class RigClient {
     this.session.peer = {
       complete: (bytes) => {
         this.session.parked = false;
+        this.shown = worker.shown();
         this.stamps = worker.takeTouched();
         this.replies.push(bytes.toString('latin1'));
       },
@@ -168,7 +173,7 @@ export class RigWorker {
     const thread = FIRST_WORKER + worker;
     const access = (this.access = new ShardAccess(rig.shared, thread, FIRST_WORKER + options.workers));
     const counters = new Counters(new SharedArrayBuffer(Counters.bytes(COUNTER_NAMES, 2)), COUNTER_NAMES, 2);
-    const journals = rig.journals as unknown as Journal[];
+    const journals = options.journals();
     const clients = new ClientRecords(rig.clients, worker);
     const interests = access.interestTables(rig.shared, clients.watchWords);
     const pushes = new PushHub({
@@ -204,7 +209,7 @@ export class RigWorker {
         scripting,
         steadyMs: () => rig.steadyMs(),
         thread,
-        control: { log() {} },
+        control: { log() {}, stuckError: () => null },
         pushes,
         replication: new StreamLog(createReplicationMemory(1, 'a'.repeat(40), 2 ** 22), () => {}),
         cleanup,
@@ -294,11 +299,17 @@ export class RigWorker {
       this.executor.batch.clear();
       return null;
     }
+    client.shown = this.shown();
     client.stamps = this.takeTouched();
     const text = this.reply.buf.toString('latin1', 0, this.reply.pos);
     this.reply.rewind(0);
     client.replies.push(text);
     return text;
+  }
+
+  shown(): number[] {
+    const { shown, waits } = this.executor.batch;
+    return Array.from(shown, (position, shard) => (waits[shard] === 0 ? 0 : position));
   }
 
   takeTouched(): number[] {
@@ -332,6 +343,7 @@ export class WorkerRig {
       shards: options.shards ?? 1,
       arenaBytes: options.arenaBytes ?? 2 ** 28,
       maxMessageBytes: options.maxMessageBytes ?? 2 ** 30,
+      journals: options.journals ?? (() => this.journals as unknown as Journal[]),
     };
     const { workers, shards } = full;
     this.shared = createSharedMemory({

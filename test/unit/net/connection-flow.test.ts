@@ -23,6 +23,7 @@ import { Connection, type ConnectionThread } from '../../../src/net/connection.t
 import { newConnectionLimits } from '../../../src/net/connection-limits.ts';
 import { InputBuffers } from '../../../src/net/input-buffers.ts';
 import { Outbox } from '../../../src/net/outbox.ts';
+import { SyncPacing } from '../../../src/net/sync-pacing.ts';
 import type { PushHub } from '../../../src/pubsub/push-hub.ts';
 import type { Args } from '../../../src/resp/args.ts';
 import { ReplyWriter } from '../../../src/resp/reply-writer.ts';
@@ -106,7 +107,7 @@ class World {
       },
       unsaved: () => Buffer.alloc(0),
       schedule: (run) => setImmediate(run),
-      mostGatherTurns: () => 0,
+      pacing: new SyncPacing({ connections: () => 1, syncsAlone: () => false }),
     });
     const thread: ConnectionThread = {
       host: processHost,

@@ -15,6 +15,7 @@ import {
   releaseWord,
 } from '../../../src/journal/journal-memory.ts';
 import { type HeldOutput, Outbox, type OutputSink } from '../../../src/net/outbox.ts';
+import { SYNCS_AFTER_READ, SyncPacing } from '../../../src/net/sync-pacing.ts';
 import { ReplyWriter } from '../../../src/resp/reply-writer.ts';
 import { waitUntil } from '../../server/wait-until.ts';
 import { MemoryFiles } from '../journal/memory-files.ts';
@@ -88,7 +89,7 @@ class World {
         this.turns++;
         setImmediate(run);
       },
-      mostGatherTurns: () => 2,
+      pacing: new SyncPacing({ connections: () => 100, syncsAlone: () => false }),
     });
   }
 
@@ -397,3 +398,72 @@ describe('a disk that takes no more bytes', () => {
     expect([writer.sent, reader.sent, reader.closed]).toEqual(['', '+read\r\n', false]);
   });
 });
+
+describe('readers under `always`', () => {
+  function setUp() {
+    const world = new World(1, POLICY.always);
+    const words = new JournalWords(world.memory, 0);
+    const sync = (to: number): void => words.storePosition(words.durable, to);
+    const answer = async (sink: Sink, shown: number): Promise<void> => {
+      const start = world.reply.pos;
+      world.reply.simple('x');
+      world.effects.touch(0, shown);
+      world.outbox.endBatch(sink, start);
+      await waitUntil('the output is sent or held', () => world.reply.pos === 0, undefined, 0);
+    };
+    const write = (sink: Sink): Promise<void> => {
+      world.write(0);
+      return answer(sink, world.journals[0].head());
+    };
+    return { world, sync, answer, write, reader: new Sink(), writer: new Sink() };
+  }
+
+  test('a reply waits for the position that it shows, not for the head', async () => {
+    const { world, sync, answer, write, reader, writer } = setUp();
+    world.write(0);
+    const shown = world.journals[0].head();
+    await write(writer);
+    sync(shown - 1);
+    await answer(reader, shown);
+    expect(reader.sent).toBe('');
+    sync(shown);
+    world.outbox.release();
+    expect([reader.sent, writer.sent]).toEqual(['+x\r\n', '']);
+  });
+
+  test('a worker leaves syncs to the journal thread while another client reads', async () => {
+    const { world, sync, answer, write, reader, writer } = setUp();
+    world.syncHere = () => sync(world.journals[0].head());
+    await answer(reader, 0);
+    for (let n = 0; n < SYNCS_AFTER_READ; n++) {
+      world.outbox.release();
+      await write(writer);
+    }
+    expect(world.journals[0].durable()).toBe(0);
+    await write(writer);
+    expect(world.journals[0].durable()).toBe(world.journals[0].head());
+  });
+
+  test('a worker syncs itself for a client that reads and writes in turn', async () => {
+    const { world, sync, answer, write, writer } = setUp();
+    world.syncHere = () => sync(world.journals[0].head());
+    await answer(writer, 0);
+    await write(writer);
+    expect(writer.sent).toBe('+x\r\n+x\r\n');
+  });
+});
+
+test.each([
+  [1, true, 0],
+  [4, true, 3],
+  [50, true, 8],
+  [50, false, 2],
+])(
+  '%i connections, syncs alone: %s: a sync waits for %i turns that each add an output',
+  (connections, alone, turns) => {
+    const pacing = new SyncPacing({ connections: () => connections, syncsAlone: () => alone });
+    let waited = 0;
+    while (pacing.gathersMore(waited + 1)) waited++;
+    expect(waited).toBe(turns);
+  },
+);

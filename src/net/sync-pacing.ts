@@ -1,0 +1,75 @@
+/**
+ * Decides when a worker starts the sync that its replies wait for, and whether it may run it on its own thread. That is the fastest way for
+ * writers, but the worker serves no client meanwhile. Nothing here decides whether a reply may leave.
+ */
+
+/** Enough outputs for one sync. */
+const MOST_GATHERED = 64;
+/**
+ * Event loop iterations for which a worker collects outputs before it syncs, measured. Several workers that sync collect for each other, so
+ * each needs fewer.
+ */
+const GATHER_TURNS_ALONE = 8;
+const GATHER_TURNS = 2;
+/** After a read, this many syncs are left to the journal thread: the reader's next command is probably on its way. */
+export const SYNCS_AFTER_READ = 8;
+
+export interface SyncPacingParts {
+  /** Number of this worker's connections. */
+  connections: () => number;
+  /** No other thread has run a group commit since this worker's last one. */
+  syncsAlone: () => boolean;
+}
+
+export class SyncPacing {
+  private readonly parts: SyncPacingParts;
+  /** Staged outputs when the sync was delayed last, and how often it was delayed. */
+  private gathered = 0;
+  private turns = 0;
+  private lastReader: object | null = null;
+  private syncsToLeave = 0;
+
+  constructor(parts: SyncPacingParts) {
+    this.parts = parts;
+  }
+
+  /** A sync on this thread would delay clients whose replies need none. */
+  get hasReaders(): boolean {
+    return this.syncsToLeave > 0;
+  }
+
+  /** The client has read keys whose changes are durable. */
+  noteReader(client: object): void {
+    this.lastReader = client;
+    this.syncsToLeave = SYNCS_AFTER_READ;
+  }
+
+  /** The client's reply waits for a sync. A single client that reads and writes in turn gains nothing from the journal thread. */
+  noteWaiter(client: object): void {
+    if (client === this.lastReader) this.syncsToLeave = 0;
+  }
+
+  /** Outputs wait for a sync. True: the journal thread must run it. */
+  leavesSync(): boolean {
+    if (this.syncsToLeave === 0) return false;
+    this.syncsToLeave--;
+    this.gathered = this.turns = 0;
+    return true;
+  }
+
+  /**
+   * True: the sync waits for another event loop iteration, because the last one has added outputs: a sync costs as much as a dozen commands.
+   * Without the delay, half of the clients would always wait for the sync of the other half.
+   */
+  gathersMore(outputs: number): boolean {
+    const { connections, syncsAlone } = this.parts;
+    const mayGrow = outputs > this.gathered && outputs < Math.min(MOST_GATHERED, connections());
+    if (mayGrow && this.turns < (syncsAlone() ? GATHER_TURNS_ALONE : GATHER_TURNS)) {
+      this.gathered = outputs;
+      this.turns++;
+      return true;
+    }
+    this.gathered = this.turns = 0;
+    return false;
+  }
+}
