@@ -66,7 +66,7 @@ function benchmark(operation: string, count: number, clients = 50): Goal['run'] 
 }
 
 async function mix({ process: { port } }: Contender): Promise<Result> {
-  const { perSecond, cpuMicros } = await generator.measure({ port }, USUAL_WORKLOAD, scaled(1200));
+  const { perSecond, cpuMicros } = await generator.measure({ port }, USUAL_WORKLOAD, scaled(1600));
   return { figure: perSecond, cpuMicros };
 }
 

@@ -2,7 +2,7 @@
  * CPU per command as the workers grow, for both routings. The goal is a flat line, also with more workers than cores. A run without
  * options writes results/workers.md.
  *
- *   npm run bench:workers -- [--workers 1,2,3,4,6,8] [--routing slot,even] [--pipeline 1,16] [--rounds 5] [--ms 900] [--set name=value ...]
+ *   npm run bench:workers -- [--workers 1,2,3,4,6,8] [--routing slot,even] [--pipeline 1,16] [--rounds 5] [--ms 800] [--set name=value ...]
  */
 import { parseArgs } from 'node:util';
 import { LoadGenerator } from '../src/tune/load-generator.ts';
@@ -20,7 +20,7 @@ const { values } = parseArgs({
     routing: { ...text, default: 'slot,even' },
     pipeline: { ...text, default: '1,16' },
     rounds: { ...text, default: '5' },
-    ms: { ...text, default: '900' },
+    ms: { ...text, default: '800' },
     set: { ...text, multiple: true },
   },
 });
@@ -41,7 +41,7 @@ try {
   for (const pipeline of values.pipeline.split(',').map(Number)) {
     const workload = { ...USUAL_WORKLOAD, pipeline };
     // each worker compiles its own code
-    await inTurns(servers, 1, (server) => generator.measure(server, workload, (ms * server.workers) / 2));
+    await inTurns(servers, 1, (server) => generator.measure(server, workload, ms * Math.max(2, server.workers / 2)));
     const runs = (await inTurns(servers, rounds, (server) => generator.measure(server, workload, ms))).map(mediansOf);
     out.add('', `${workloadText(workload)}.`, '');
     out.add(tableHead(['server', 'workers', 'CPU µs', '× fewest workers', '× redis', 'per second', 'p99 ms']));

@@ -23,8 +23,8 @@ export type Run = {
 /** Without a pipeline a request costs the client about as much as the server. */
 export const USUAL_LOAD_THREADS = Math.max(1, availableParallelism() >> 1);
 
-/** The first part of a run does not count: the server moves the new connections to their workers. */
-const SETTLING_SHARE = 1 / 3;
+/** The first half of a run, at most this long, does not count: the server moves the new connections to their workers. */
+export const SETTLING_MS = 600;
 
 async function cpuSeconds(link: ServerLink): Promise<number> {
   const info = await askInfo(link, 'cpu');
@@ -65,7 +65,12 @@ export class LoadGenerator {
   }
 
   /** Takes about `ms`, on new connections. Throws if any reply is an error. */
-  measure(target: LoadTarget, workload: Workload, ms: number, settlingMs = ms * SETTLING_SHARE): Promise<Run> {
+  measure(
+    target: LoadTarget,
+    workload: Workload,
+    ms: number,
+    settlingMs = Math.min(SETTLING_MS, ms / 2),
+  ): Promise<Run> {
     const threads = this.threads.slice(0, workload.clients);
     const clientsOf = (thread: number) =>
       [...Array(workload.clients).keys()].filter((n) => n % threads.length === thread);

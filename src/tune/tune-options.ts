@@ -124,7 +124,7 @@ export function parseTuneOptions(args: string[]) {
     saveTo: given('save', String),
     recordedServer: recordedServer(given),
     recordSeconds: given('record-seconds', whole(86_400)) ?? 10,
-    seconds: given('seconds', whole(86_400)) ?? 120,
+    seconds: given('seconds', whole(86_400)) ?? 180,
     goal: GOALS[given('goal', oneOf(namesOf(GOALS))) ?? 'throughput'],
     fsync: given('fsync', policy),
     comparedFsync: given('compare-fsync', policies) ?? namesOf(DURABILITIES),

@@ -1,5 +1,6 @@
 /** The tables and the conclusions of `skein tune`, as text. */
 import type { Trial } from './comparison.ts';
+import { SETTLING_MS } from './load-generator.ts';
 import { median, mediansOf } from './rounds.ts';
 import type { Findings } from './settings-search.ts';
 import { DURABILITIES, durabilityLines, TUNED } from './trial-settings.ts';
@@ -78,6 +79,7 @@ export function durabilityNotes({ policies: [own, ...others] }: Findings, goal: 
 /** Reasons to doubt the result. */
 export function doubtsOf({ trials, skipped, winner, baseline }: Findings, goal: Goal): string[] {
   const noise = median(trials.map((trial) => spreadOf(trial, goal)));
+  const runMs = median(trials.flatMap(({ runs }) => runs.map((run) => (1000 * run.commands) / run.perSecond)));
   const doubts: [applies: boolean, text: string][] = [
     [
       noise > NOISY,
@@ -90,6 +92,10 @@ export function doubtsOf({ trials, skipped, winner, baseline }: Findings, goal: 
     [
       winner.workers < baseline.workers,
       'The load generator shared the cores with the server, which favours fewer workers. If your clients run on other machines, more workers may be faster.',
+    ],
+    [
+      runMs < SETTLING_MS / 2,
+      'The runs were too short for the server to warm up and spread its connections. Raise --seconds.',
     ],
     [skipped.length > 0, `The time did not suffice for: ${skipped.join(', ')}. Raise --seconds.`],
   ];

@@ -21,7 +21,7 @@ Workload of a running Skein or Redis (statistics only: no keys, no values)
   --tls  --cacert <file>  --cert <file>  --key <file>  --sni <host>  --insecure
 
 Search
-  --seconds 120          Time budget
+  --seconds 180          Time budget
   --goal throughput      What counts: throughput, p99, or cpu (per command)
   --fsync everysec       Your durability: always, everysec, no, or off (no
                          append-only file). The result never changes it.

@@ -100,6 +100,8 @@ test('noise and a saturated generator are reported', async () => {
   const calm = await search(() => 100);
   expect(doubtsOf(calm, goal)).toEqual([]);
   expect(doubtsOf({ ...calm, trials }, goal).join()).toMatch(/varied by 28 %.*saturated/);
+  const short = { ...trials[0], runs: [{ ...trials[0].runs[0], commands: 10 }] };
+  expect(doubtsOf({ ...calm, trials: [short] }, goal)).toEqual([expect.stringContaining('too short')]);
 });
 
 test('each round starts with another contender', async () => {
