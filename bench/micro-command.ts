@@ -117,6 +117,9 @@ function sampleCost(on: string, off: string): string {
 const SLOT_STATS = 'CONFIG SET cluster-slot-stats-enabled';
 console.log(`cost of no change    ${sampleCost('PING', 'PING')}`);
 console.log(`cost of SLOT-STATS   ${sampleCost(`${SLOT_STATS} yes`, `${SLOT_STATS} no`)}`);
-console.log(`cost of HOTKEYS 1000 ${sampleCost('HOTKEYS START METRICS 2 CPU NET SAMPLE 1000', 'HOTKEYS STOP')}`);
+for (const ratio of [1000, 10_000])
+  console.log(
+    `cost of HOTKEYS ${ratio} ${sampleCost(`HOTKEYS START METRICS 2 CPU NET SAMPLE ${ratio}`, 'HOTKEYS STOP')}`,
+  );
 for (const [label, ns] of results) console.log(`${label.padEnd(18)} ${median(ns).toFixed(0)} ns`);
 console.log(`${COMMANDS.byId.length} rows, ${server.access.spaces[0].count(0)} keys`);

@@ -41,3 +41,11 @@ export function underWordLock<T>(words: Int32Array, index: number, section: () =
     unlockWord(words, index);
   }
 }
+
+/** Raises a word to at least `value`, without a lock. */
+export function raiseWord(words: Int32Array, index: number, value: number): void {
+  while (true) {
+    const seen = Atomics.load(words, index);
+    if (seen >= value || Atomics.compareExchange(words, index, seen, value) === seen) return;
+  }
+}

@@ -7,6 +7,7 @@
  *
  * When the table is full the cheapest keys make room. So the sums are approximate, except those of keys that have been dear all the time.
  */
+import { copyInto } from '../../native-free-shm/bytes.ts';
 import { bufferOf, sharedBytes, wordsOf } from '../../native-free-shm/shared-bytes.ts';
 import { lockWord, unlockWord } from '../../native-free-shm/word-lock.ts';
 
@@ -105,7 +106,7 @@ export class HotKeyTable {
     const { words, sums } = this;
     if (words[ENTRIES] === HOT_KEY_ENTRIES) this.dropCheapest();
     const entry = words[ENTRIES]++;
-    bytes.copy(this.names, entry * NAME_BYTES, start, end);
+    copyInto(this.names, entry * NAME_BYTES, bytes, start, end - start);
     words[HASHES + entry] = hash;
     words[LENGTHS + entry] = end - start;
     sums[entry * 2] = sums[entry * 2 + 1] = 0;

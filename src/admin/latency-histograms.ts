@@ -8,7 +8,7 @@
  *
  * Invariant 1: each thread writes its own part only. A reset stores a baseline, which readers subtract.
  */
-import { doublesOf, sharedBytes } from '../../native-free-shm/shared-bytes.ts';
+import { doublesOf, sparseBytes } from '../../native-free-shm/shared-bytes.ts';
 
 const STEP_BITS = 4;
 const STEPS = 1 << STEP_BITS;
@@ -24,7 +24,7 @@ export interface LatencyHistogramsMemory {
 
 /** Commands that are never called use no memory: the system commits pages when they are written. */
 export function createLatencyHistograms(commands: number, threads: number): LatencyHistogramsMemory {
-  return { words: sharedBytes((threads + 1) * commands * BUCKETS * 8), commands, threads };
+  return { words: sparseBytes((threads + 1) * commands * BUCKETS * 8), commands, threads };
 }
 
 function bucketOf(nanos: number): number {

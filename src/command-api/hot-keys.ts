@@ -182,7 +182,8 @@ export class HotKeys {
     if (ratio > calls && quickRandom32() % ratio >= calls) return;
     totals[own + SAMPLED + METRIC.netBytes] += netBytes;
     for (let i = 0; i < keys; i++) {
-      const [start, end] = [args.starts[this.positions[i]], args.ends[this.positions[i]]];
+      const start = args.starts[this.positions[i]];
+      const end = args.ends[this.positions[i]];
       this.table.add(this.hasher.hash(args.buf, start, end), args.buf, start, end, micros / keys, netBytes / keys);
     }
   }

@@ -5,7 +5,7 @@
  *   ring      … | record | record | record | …      position p is at byte p % ring size; records wrap at any byte
  *                  ^ a reader's cursor       ^ head
  *   record    u32 size (a multiple of 8) | u32 kind | i32 shard | i32 number | f64 extra | u32 a | u32 b | bytes a | bytes b
- *   control   Int32: lock, version | Float64: head | number of workers for each bit of WANT | bits of each worker
+ *   control   Int32: lock, version | Float64: head | number of workers for each bit of WANT | started workers | bits of each worker
  *
  * `shard`: the journal that must be durable before clients see the record (rule "durable before visible"); -1: none; ALL_SHARDS: several.
  * EVENT defines `number`, `extra`, a and b for each kind.
@@ -18,7 +18,7 @@
  */
 import { copyInto } from '../../native-free-shm/bytes.ts';
 import { bufferOf, sharedBytes } from '../../native-free-shm/shared-bytes.ts';
-import { lockWord, unlockWord } from '../../native-free-shm/word-lock.ts';
+import { lockWord, raiseWord, unlockWord } from '../../native-free-shm/word-lock.ts';
 
 /** Kinds of records. */
 export const EVENT = {
@@ -53,6 +53,8 @@ const VERSION = 1;
 const HEAD = 1;
 /** Int32 words 4 … 7: number of workers with each bit. */
 const WANTED = 4;
+/** No worker from this number on has ever run. */
+const STARTED = 8;
 const WORKERS = 16;
 
 export const RECORD_HEADER_BYTES = 32;
@@ -107,7 +109,6 @@ export class EventLog {
   private readonly f64: Float64Array;
   private readonly ring: Buffer;
   private readonly worker: number;
-  private readonly workers: number;
   private readonly ringWorker: (worker: number) => void;
   private appended = false;
 
@@ -119,12 +120,12 @@ export class EventLog {
   private copyStart = 0;
   private copyEnd = 0;
 
-  constructor(memory: EventLogMemory, worker: number, workers: number, ringWorker: (worker: number) => void) {
+  constructor(memory: EventLogMemory, worker: number, ringWorker: (worker: number) => void) {
     this.i32 = new Int32Array(memory.control);
     this.f64 = new Float64Array(memory.control, 0, 2);
     this.ring = bufferOf(memory.ring);
     this.worker = worker;
-    this.workers = workers;
+    raiseWord(this.i32, STARTED, worker + 1);
     this.ringWorker = ringWorker;
   }
 
@@ -235,7 +236,8 @@ export class EventLog {
   ringListeners(): void {
     if (!this.appended) return;
     this.appended = false;
-    for (let worker = 0; worker < this.workers; worker++) {
+    const started = Atomics.load(this.i32, STARTED);
+    for (let worker = 0; worker < started; worker++) {
       if (Atomics.load(this.i32, WORKERS + worker) !== 0) this.ringWorker(worker);
     }
   }

@@ -54,7 +54,7 @@ export class PushHub {
     noteAllChanges: () => void;
   }) {
     const { memory, worker, workers } = parts;
-    this.log = new EventLog(memory.log, worker, workers, parts.ringWorker);
+    this.log = new EventLog(memory.log, worker, parts.ringWorker);
     this.registry = new SubscriptionRegistry(memory.registry, worker, workers, parts.hashKey);
     this.tracking = new TrackingClients({
       memory: memory.tracking,

@@ -89,6 +89,8 @@ export class StreamWords implements ChainWords {
   readonly era = 7;
   /** See FAILOVER. It stands behind the doubles. */
   readonly failover = 24;
+  /** No worker from this number on has ever had a replica. */
+  readonly feedersEnd = 25;
   readonly feeders = FEEDERS_BYTE / 4;
   readonly replicas = REPLICAS_BYTE / 4;
   readonly blockTable = TABLE_BYTE / 4;

@@ -11,7 +11,7 @@
  */
 
 import { ChainAppender, ChainReader, resetChain } from '../../native-free-shm/block-chain.ts';
-import { lockWord, unlockWord } from '../../native-free-shm/word-lock.ts';
+import { lockWord, raiseWord, unlockWord } from '../../native-free-shm/word-lock.ts';
 import { LinkState } from './link-state.ts';
 import { OwedBytes } from './owed-bytes.ts';
 import { REPLICA_STATE, type ReplicaPlace, ReplicaTable } from './replica-table.ts';
@@ -162,9 +162,9 @@ export class StreamLog extends ChainAppender {
   ringFeeders(): void {
     if (!this.hasAppended) return;
     this.hasAppended = false;
-    const { i32, feeders } = this.words;
-    for (let worker = 0; worker < this.memory.workers; worker++)
-      if (Atomics.load(i32, feeders + worker) !== 0) this.ringWorker(worker);
+    const { i32, feeders, feedersEnd } = this.words;
+    const end = Atomics.load(i32, feedersEnd);
+    for (let worker = 0; worker < end; worker++) if (Atomics.load(i32, feeders + worker) !== 0) this.ringWorker(worker);
   }
 
   // ---- a replica
@@ -294,6 +294,7 @@ export class StreamLog extends ChainAppender {
 
   /** The worker feeds one replica more, or one less. */
   countFeeder(worker: number, by: 1 | -1): void {
+    raiseWord(this.words.i32, this.words.feedersEnd, worker + 1);
     Atomics.add(this.words.i32, this.words.feeders + worker, by);
   }
 

@@ -1,10 +1,19 @@
 /** CONFIG SET workers, and shards that change their owners. */
+import { spawnSync } from 'node:child_process';
 import { afterEach, expect, test } from 'vitest';
 import { eventually, haveSameDigest, untilShown } from '../replication/info-waits.ts';
 import type { RespClient } from './resp-client.ts';
 import { SKEIN } from './server-command.ts';
 import { type Options, ServerGroup } from './server-process.ts';
 import { infoNumber, shardOwners, untilRetired } from './worker-churn.ts';
+
+const EMBEDDED = `
+  import { createServer } from './src/embedded/embedded-server.ts';
+  import { RespClient } from './test/server/resp-client.ts';
+  const server = await createServer();
+  console.log(String(await (await RespClient.connect(server.port)).callRaw(['CONFIG', 'SET', 'workers', 2])));
+  await server.close();
+`;
 
 const servers = new ServerGroup();
 afterEach(() => servers.removeAll());
@@ -85,6 +94,11 @@ test('bad numbers are refused, and EXEC can change the workers', async () => {
   await eventually('two workers serve', async () => (await infoNumber(admin, 'workers')) === 2);
 });
 
+test('an embedded server refuses a second worker', () => {
+  const { stdout } = spawnSync(process.execPath, ['--input-type=module', '-e', EMBEDDED], { encoding: 'utf8' });
+  expect(stdout).toContain('this server was started with max-workers 1');
+});
+
 test.each(['descriptor', 'relay'])('a new worker gets sockets by %s', async (way) => {
   const { server, admin } = await start({}, { SKEIN_SOCKETS: way });
   await setWorkers(admin, 2);
@@ -120,7 +134,7 @@ test('a hot shard gets its own worker, unless balancing is off', async () => {
   await eventually('shards move', async () => {
     // key b is in shard 0
     for (const { admin } of [off, on])
-      await admin.must('EVAL', 'for i = 1, 4000 do redis.call("incr", KEYS[1]) end', 1, 'b');
+      await admin.must('EVAL', 'for i = 1, 9000 do redis.call("incr", KEYS[1]) end', 1, 'b');
     return (await infoNumber(on.admin, 'shard_moves')) > 0;
   });
   expect(await shardOwners(on.admin)).toEqual([0, 1, 1, 1]);

@@ -14,7 +14,7 @@ import {
 const RING_BYTES = 4096;
 
 function open(memory: EventLogMemory, worker: number, rung: number[] = []): EventLog {
-  return new EventLog(memory, worker, 2, (one) => rung.push(one));
+  return new EventLog(memory, worker, (one) => rung.push(one));
 }
 
 function append(log: EventLog, a: string, b = ''): number {
