@@ -24,9 +24,8 @@ export class WorkerDurability implements Durability {
       memory,
       files: systemFiles,
       clock: systemClock,
-      ring: (other) => {
-        if (other !== thread) access.doorbells[other].ring();
-      },
+      // also this thread: the round has used up its registration, and replies that it held earlier wait for the ring
+      ring: (waiter) => access.doorbells[waiter].ring(),
       syncedForAlways,
     });
   }
