@@ -6,10 +6,12 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, expect, test } from 'vitest';
+import { dice } from '../checkers/concurrent-clients.ts';
 import { type Plant, planted } from '../faults/planted-server.ts';
+import { seedOf } from '../property-seed.ts';
 import type { RespClient } from '../server/resp-client.ts';
 import { type Options, ServerGroup, type ServerProcess } from '../server/server-process.ts';
-import { waitUntil } from '../server/wait-until.ts';
+import { PATIENCE_MS, waitUntil, within } from '../server/wait-until.ts';
 import { describeSkein } from './data-files.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'skein-held-'));
@@ -189,5 +191,20 @@ describeSkein('while syncs are held back', () => {
     expect(await earlyReplies(server, STORIES.timeout)).toEqual(['BLPOP {a}names 0.001']);
     await (await server.connect()).must('CONFIG', 'SET', 'appendfsync', 'no');
     expect(await earlyReplies(server, NEW_POLICY)).toContain('GET {b}k');
+  });
+});
+
+const SEED = seedOf('CRASH_SEED');
+
+describeSkein(`while workers and the journal thread sync in turn (CRASH_SEED=${SEED})`, () => {
+  test('every reply leaves, also if no later command wakes its worker', async () => {
+    const roll = dice(SEED);
+    const options = { appendonly: 'yes', appendfsync: 'always' };
+    const server = await servers.start({ ...planted([]), options, skeinOptions: { workers: 2, shards: 2 } });
+    const clients = await Promise.all([1, 2, 3, 4, 5].map(() => server.connect()));
+    const burst = async (client: RespClient): Promise<void> => {
+      for (let n = 0; n < 3; n++) await client.must(['GET', 'INCR'][roll(2)], `k${roll(1000)}`);
+    };
+    for (let n = 0; n < 200; n++) await within(`burst ${n}`, Promise.all(clients.map(burst)), PATIENCE_MS);
   });
 });
