@@ -13,6 +13,7 @@ import { NETWORK_SETTINGS } from './settings-network.ts';
 import { OWN_SETTINGS } from './settings-own.ts';
 import { PERSISTENCE_SETTINGS } from './settings-persistence.ts';
 import { PROCESS_SETTINGS } from './settings-process.ts';
+import { RAFT_SETTINGS } from './settings-raft.ts';
 import { REPLICATION_SETTINGS } from './settings-replication.ts';
 import { TLS_SETTINGS } from './settings-tls.ts';
 
@@ -26,6 +27,7 @@ export const SETTING_THEMES = [
   { title: 'Memory', settings: MEMORY_SETTINGS },
   { title: 'Persistence', settings: PERSISTENCE_SETTINGS },
   { title: 'Replication and cluster', settings: REPLICATION_SETTINGS },
+  { title: 'Raft', settings: RAFT_SETTINGS },
 ] as const;
 
 export type SettingName = (typeof SETTING_THEMES)[number]['settings'][number]['name'];

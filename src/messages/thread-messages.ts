@@ -25,6 +25,7 @@ import type { ReplicaPlace } from '../replication/replica-table.ts';
 import type { ReplicationMemory } from '../replication/replication-memory.ts';
 import type { ScriptStoreMemory } from '../scripting/script-store.ts';
 import type { SharedMemory } from '../shard/shared-memory.ts';
+import type { RaftRequest } from './raft-requests.ts';
 import type { RoutingFromWorker, RoutingToWorker } from './routing-messages.ts';
 import type { LoadShare, SyncFromWorker, SyncToWorker } from './sync-messages.ts';
 
@@ -190,6 +191,7 @@ export type AcceptorRequest =
   /** CLIENT PAUSE until unix ms `endMs`; 0 ends the pause. Gets its reply when the change is in force on all threads. */
   | { kind: 'pause'; endMs: number; all: boolean }
   | { kind: 'abort-shutdown' }
+  | { kind: 'raft'; request: RaftRequest }
   /** FAILOVER; null: FAILOVER ABORT. */
   | { kind: 'failover'; order: FailoverOrder | null }
   /** The settings replicaof or replica-read-only have changed. */

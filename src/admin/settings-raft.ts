@@ -1,0 +1,43 @@
+/** Settings for Raft. RAFT.md is the guide. */
+import { integer, LONG_MAX, size, text, yesNo } from './setting.ts';
+
+const AT_START = { atStart: true, implemented: true };
+const ANY_TIME = { implemented: true };
+
+/** Splits `host:port` or `[address]:port`. Null: it has another form. */
+export function splitAddress(address: string): { host: string; port: number } | null {
+  const match = /^(?:\[([^\s\]]+)\]|([^\s:]+)):(\d{1,5})$/.exec(address);
+  const port = Number(match?.[3]);
+  return match === null || port < 1 || port > 65535 ? null : { host: match[1] ?? match[2], port };
+}
+
+function checkMember(value: string): string | null {
+  return value === '' || splitAddress(value) !== null ? null : 'argument must be host:port';
+}
+
+export const RAFT_SETTINGS = [
+  yesNo('raft', 'no', 'Be a member of a Raft group. The first start without raft-join makes a new group.', AT_START),
+  text('raft-join', '', 'host:port where any member serves clients. The first start joins its group. Turns raft on.', {
+    ...AT_START,
+    check: checkMember,
+  }),
+  integer('raft-port', 0, 0, 65535, 'TCP port for the other members. 0 = port + 10000.', AT_START),
+  integer('raft-regions', 1, 1, 64, 'Regions of a new group. Each has its own shards, log and leader.', AT_START),
+  integer(
+    'raft-election-timeout',
+    600,
+    50,
+    60_000,
+    'Milliseconds without a leader, at least, before an election. The first member sets it for the group.',
+    AT_START,
+  ),
+  size(
+    'raft-snapshot-after',
+    '64mb',
+    1024,
+    LONG_MAX,
+    'A region takes a snapshot when its log has grown by this, and by the size of its last snapshot.',
+    ANY_TIME,
+  ),
+  size('raft-log-keep', '64mb', 0, LONG_MAX, 'Log that stays before a snapshot, for members that are behind.', ANY_TIME),
+] as const;
