@@ -1,0 +1,134 @@
+/** What nodes store, and what they send to each other. */
+
+/** From 1, never reused. */
+export type NodeId = number;
+export const NOBODY: NodeId = 0;
+
+export type Role = 'follower' | 'precandidate' | 'candidate' | 'leader';
+
+export interface NodeAddress {
+  readonly host: string;
+  /** For clients. */
+  readonly port: number;
+  readonly raftPort: number;
+}
+
+export interface Member extends NodeAddress {
+  readonly id: NodeId;
+  /** A learner gets the log, but counts for no majority. */
+  readonly isVoter: boolean;
+}
+
+/** Plain data, which JSON keeps. A change makes a new object. */
+export interface Members {
+  readonly nodes: readonly Member[];
+  /** The highest id that was ever a member. */
+  readonly lastId: NodeId;
+}
+
+/** Files and messages name a kind by its position here. */
+export const ROUND_KINDS = ['data', 'noop', 'members', 'split'] as const;
+export type RoundKind = (typeof ROUND_KINDS)[number];
+
+export interface LogPosition {
+  readonly index: number;
+  readonly term: number;
+}
+
+/** One entry of the log. Indexes begin at 1. */
+export interface Round extends LogPosition {
+  readonly kind: RoundKind;
+  /** The driver keeps them: they must not lie in a buffer that is used again. */
+  readonly bytes: Uint8Array;
+}
+
+export interface Vote {
+  readonly term: number;
+  readonly votedFor: NodeId;
+}
+
+/** The shards from `first` up to, but without, `end`. */
+export interface ShardRange {
+  readonly first: number;
+  readonly end: number;
+}
+
+/** Describes the data after the round at `index`. Plain data, which JSON keeps. */
+export interface SnapshotHead extends LogPosition {
+  readonly members: Members;
+  readonly shards: ShardRange;
+}
+
+/** All numbers in messages are integers from 0 to 2^53. */
+interface Envelope {
+  readonly from: NodeId;
+  readonly to: NodeId;
+  readonly term: number;
+}
+
+/** A pre-vote names the term that its sender would begin. */
+export interface VoteRequest extends Envelope {
+  readonly kind: 'vote';
+  readonly isPreVote: boolean;
+  /** The leader asked for this election, and gave up its lease. */
+  readonly isTransfer: boolean;
+  readonly lastIndex: number;
+  readonly lastTerm: number;
+}
+
+export interface VoteAnswer extends Envelope {
+  readonly kind: 'voted';
+  readonly isPreVote: boolean;
+  readonly isGranted: boolean;
+}
+
+/** Without rounds it is a heartbeat. */
+export interface Append extends Envelope {
+  readonly kind: 'append';
+  readonly previousIndex: number;
+  readonly previousTerm: number;
+  readonly rounds: readonly Round[];
+  readonly committed: number;
+  /** Counts the leader's broadcasts in this term. */
+  readonly number: number;
+  /** A stamp of the addressee, or 0: `committed` covers all that was committed when it made the stamp. */
+  readonly stamp: number;
+}
+
+export interface AppendAnswer extends Envelope {
+  readonly kind: 'appended';
+  /** The `previousIndex` that did not match, or 0. */
+  readonly rejected: number;
+  /** Up to here the log is the leader's, and on stable storage. With `rejected`: the last index that can match. */
+  readonly index: number;
+  /** The highest number that the sender has seen in this term. */
+  readonly number: number;
+  /** The sender's own clock. */
+  readonly stamp: number;
+}
+
+/** Asks the addressee to start an election at once. */
+export interface TimeoutNow extends Envelope {
+  readonly kind: 'timeoutNow';
+}
+
+export type Message = VoteRequest | VoteAnswer | Append | AppendAnswer | TimeoutNow | TransferRequest;
+
+/** A follower asks the leader to hand over to it. */
+export interface TransferRequest extends Envelope {
+  readonly kind: 'transfer';
+}
+
+/** Travels with a snapshot file. */
+export interface SnapshotOffer extends Envelope {
+  readonly head: SnapshotHead;
+}
+
+/** Leases need the same `electionMs` on all nodes. */
+export interface Timing {
+  readonly heartbeatMs: number;
+  /** A follower starts an election after one to two times this silence. */
+  readonly electionMs: number;
+  /** No clock runs faster or slower than true time by more than this share. */
+  readonly drift: number;
+}

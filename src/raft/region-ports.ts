@@ -1,0 +1,132 @@
+/** What the driver of a region needs from its surroundings. A callback may run before the call that got it returns. */
+import type {
+  Members,
+  Message,
+  NodeId,
+  Role,
+  Round,
+  ShardRange,
+  SnapshotHead,
+  SnapshotOffer,
+  Vote,
+} from './core/raft-types.ts';
+
+export type Done = (error: Error | null) => void;
+
+export interface StoredSnapshot {
+  readonly head: SnapshotHead;
+  readonly path: string;
+}
+
+/**
+ * The files of a region. All that it shows when it opens is on stable storage. Methods without a callback are durable when they return, or throw.
+ * An error with the code ENOSPC or EDQUOT means that nothing changed, and that the call may be repeated. Any other error is final, so a failed
+ * fsync must not have these codes. While `append` runs, the driver calls only `read`, `saveVote`, `newSnapshotPath` and `discard`.
+ */
+export interface RegionStore {
+  readonly vote: Vote;
+  readonly snapshot: StoredSnapshot | null;
+  /** An empty log has `firstIndex === lastIndex + 1`; a new one has 1 and 0. */
+  readonly firstIndex: number;
+  readonly lastIndex: number;
+  saveVote(vote: Vote): void;
+  /** Writes rounds behind `lastIndex`, and syncs them. */
+  append(rounds: readonly Round[], done: Done): void;
+  /** Stored rounds from `first` to at most `last`: at least one, and no further one once they have `maxBytes`. */
+  read(first: number, last: number, maxBytes: number): Round[];
+  dropAfter(index: number): void;
+  /** Drops all rounds; the next one will be `index + 1`. The driver repeats it at the start if the log does not fit the snapshot. */
+  resetLog(index: number): void;
+  /** May drop rounds up to `index`, but keeps about `keepBytes` of them for slow followers. */
+  compact(index: number, keepBytes: number): void;
+  /** A new name for a file that does not count yet. A start removes such files. */
+  newSnapshotPath(): string;
+  /** Makes a complete, synced file the snapshot, atomically with its head, and removes the one before. */
+  adoptSnapshot(path: string, head: SnapshotHead): void;
+  /** Removes a file that was not adopted, if it exists. Does not throw. */
+  discard(path: string): void;
+  /**
+   * A split: creates the folder of another region atomically, with this snapshot, this log up to `index`, and no vote.
+   * Files that no longer change are linked, not copied.
+   */
+  fork(region: number, index: number): void;
+}
+
+/** The other nodes of a region. Messages may be lost, repeated or late. A node must be able to answer a sender that is not among its members. */
+export interface Peers {
+  send(message: Message): void;
+  /** Opens the file before it returns. The other side checks and syncs it at a `newSnapshotPath`, then calls `receiveSnapshot`. Always ends. */
+  sendSnapshot(offer: SnapshotOffer, path: string, done: Done): void;
+  /** The members have changed. A removed node still gets a few messages, so that it learns of its removal. */
+  setMembers(members: Members): void;
+}
+
+/**
+ * The state machine: the shards of a region. It begins as a follower.
+ * Of `load`, `apply`, `lead`, `pauseWrites`, `depose` and `save` (up to `begun`) only one runs at a time. `load` also waits for the end of `save`.
+ */
+export interface RegionData {
+  /** Empties the region's shards and loads a snapshot. It skips keys of other shards: the file may be older than a split. */
+  load(path: string | null, done: Done): void;
+  /** Applies committed rounds of the kind `data`, each as one unit. It skips the parts for other shards. An error stops the node. */
+  apply(rounds: readonly Round[], done: Done): void;
+  /** From now on commands run here, and writes are not paused. Memory has all committed rounds. */
+  lead(done: () => void): void;
+  /** Leader: all that was published since the last cut, or null. It becomes the round at `index`. */
+  cut(index: number): Uint8Array | null;
+  /** Leader: its cuts up to `index` are committed. */
+  committed(index: number): void;
+  /** Leader: after `done` of a pause nothing is published (no expiry either), so one more cut takes the rest. */
+  pauseWrites(isPaused: boolean, done: () => void): void;
+  /** Stops leading, ends a pause, and fails all held replies. `needsRebuild`: memory has changes that `committed` has not covered. */
+  depose(done: (needsRebuild: boolean) => void): void;
+  /**
+   * Writes and syncs a snapshot. It calls `begun` as soon as its moment is fixed; up to then the driver neither cuts nor applies.
+   * On a leader the first `cut` after that must end exactly at that moment. It may fail without `begun`: the driver tries again later.
+   */
+  save(path: string, begun: () => void, done: Done): void;
+  /** A split: the region keeps only these shards, and the others keep their keys. It does not lead at that time, and nothing else runs. */
+  narrow(shards: ShardRange): void;
+  /**
+   * Reads take tickets from two rising counters, after they have run. These are the newest tickets: of reads that wait for
+   * a majority's answer, and of reads that wait for a round.
+   */
+  indexReadTicket(): number;
+  logReadTicket(): number;
+  /** Called after each turn of the driver, and before it sends what ends a lease. The object is used again. */
+  publish(status: RegionStatus): void;
+}
+
+export type DiskState = 'ok' | 'full' | 'failed';
+
+/** Times are those of the driver's clock; -Infinity means never. */
+export interface RegionStatus {
+  role: Role;
+  term: number;
+  leader: NodeId;
+  /** The same object until they change. */
+  members: Members;
+  /** The data leads, in this term. */
+  serves: boolean;
+  lastIndex: number;
+  stored: number;
+  committed: number;
+  /** Memory has the committed rounds up to here; 0 while it loads. */
+  applied: number;
+  snapshotIndex: number;
+  /** Reads with tickets up to these may leave, unless a `depose` came after they ran. */
+  indexReadsConfirmed: number;
+  logReadsConfirmed: number;
+  /** No other node leads before this time. */
+  leaseUntilMs: number;
+  /** Memory has all that was committed anywhere before this time. */
+  freshAtMs: number;
+  disk: DiskState;
+}
+
+/** The driver reads them at each use, so they may change. */
+export interface RegionLimits {
+  /** A snapshot is due when the log has grown by this much since the last one. */
+  readonly snapshotAfterBytes: number;
+  readonly logKeepBytes: number;
+}
