@@ -25,6 +25,7 @@ const BELOW_HANDLERS = [
   'src/scripting',
   'src/replication',
   'src/cluster',
+  'src/raft',
 ];
 const BESIDE = ['src/messages', 'src/journal', 'src/persistence'];
 const COMMANDS = ['src/command-api', 'src/commands', 'src/dispatch'];
@@ -42,13 +43,14 @@ const MAY_IMPORT: Record<string, readonly string[]> = {
   'src/shard': ['native-free-shm', 'src/resp', 'src/datatypes', 'src/keyspace', 'src/journal', 'src/env'],
   'src/cluster': ['native-free-shm', 'src/resp', 'src/keyspace'],
   'src/pubsub': ['native-free-shm', 'src/resp', 'src/keyspace', 'src/cluster'],
+  'src/raft': ['native-free-shm', 'src/resp', 'src/env', 'src/journal', 'src/persistence'],
   'src/lua': ['src/resp'],
   'src/lua-compiler': ['src/lua'],
   'src/lua-library': ['src/lua', 'src/lua-compiler'],
   'src/scripting': ['native-free-shm', 'src/resp', 'src/env', 'src/lua', 'src/lua-compiler', 'src/lua-library'],
   'src/messages': [
     ...['native-free-shm', 'src/resp', 'src/admin', 'src/journal', 'src/persistence', 'src/shard', 'src/pubsub'],
-    ...['src/scripting', 'src/acl', 'src/replication'],
+    ...['src/scripting', 'src/acl', 'src/replication', 'src/raft'],
   ],
   'src/command-api': [...BELOW_HANDLERS, 'src/journal', 'src/messages'],
   'src/commands': [...BELOW_HANDLERS, 'src/command-api'],
