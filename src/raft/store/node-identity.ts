@@ -1,0 +1,51 @@
+/** The folder of a node, and the file that says who the node is. The file is written once, as the last step of the first start. */
+import { type Files, replaceFile } from '../../env/files.ts';
+import { UnknownDataError } from '../../persistence/damage.ts';
+import type { NodeId } from '../core/raft-types.ts';
+import { checkedJson, readCheckedJson } from './checked-json.ts';
+
+export const IDENTITY_FILE = 'identity';
+/** Of all files in the folder. */
+const FORMAT = 1;
+
+/** What the first member fixes for all. */
+export interface GroupFacts {
+  readonly id: string;
+  /** Members prove to each other that they know it. */
+  readonly secret: string;
+  readonly shards: number;
+  readonly databases: number;
+  readonly hashKey: readonly [number, number];
+  readonly electionMs: number;
+}
+
+export interface NodeIdentity {
+  readonly group: GroupFacts;
+  readonly node: NodeId;
+  /** Begins the checksums of the log, so that no client can write a value that looks like a round. */
+  readonly salt: number;
+}
+
+/** Null: the node has none yet. Throws DamageError. */
+export function readIdentity(files: Files, folder: string): NodeIdentity | null {
+  const path = `${folder}/${IDENTITY_FILE}`;
+  const stored = readCheckedJson<NodeIdentity & { format: number }>(files, path);
+  if (stored === null) return null;
+  const { format, ...identity } = stored;
+  if (format !== FORMAT) throw new UnknownDataError(path, 0, `it has format ${format}`, 'Use a newer version of Skein.');
+  return identity;
+}
+
+export function writeIdentity(files: Files, folder: string, identity: NodeIdentity): void {
+  replaceFile(files, folder, IDENTITY_FILE, checkedJson({ format: FORMAT, ...identity }));
+}
+
+export function regionFolder(folder: string, region: number): string {
+  return `${folder}/region-${region}`;
+}
+
+/** The regions that have a folder, ascending. */
+export function storedRegions(files: Files, folder: string): number[] {
+  const names = files.list(folder).filter((name) => /^region-\d+$/.test(name));
+  return names.map((name) => Number(name.slice('region-'.length))).sort((a, b) => a - b);
+}
