@@ -9,6 +9,7 @@
  * Invariant 2: the records of an operation become visible together, after all of them are written (rule "closed records").
  */
 
+import type { RaftWords } from '../raft/raft-memory.ts';
 import { COUNTER } from '../admin/server-counters.ts';
 import type { KeyEvent } from '../keyspace/key-events.ts';
 import type { Keyspace } from '../keyspace/keyspace.ts';
@@ -103,6 +104,10 @@ export class CommandContext {
   large = new LargeValues();
   /** Words of the process (PROCESS); null only in tests. */
   process: Int32Array | null = null;
+  /** Null: Raft is off, or this context applies records. */
+  raft: RaftWords | null = null;
+  /** By region, while STATE.raft is set: 1 if the gate has admitted the running command there. */
+  readonly admitted: Uint8Array;
   /** By shard: Int32 words of its header. SHARD.interest tells whether clients wait for keys or watch them. */
   headerWords: readonly Int32Array[] = [];
   /** Is notified of changes; null: no client can wait, watch or subscribe (replay, tests). */
@@ -147,6 +152,7 @@ export class CommandContext {
     this.modified = parts.modified ?? new ModifiedKeys();
     this.keyChanges = parts.keyChanges ?? new KeyChanges(parts.spaces.length);
     this.ks = parts.spaces[0];
+    this.admitted = new Uint8Array(parts.spaces.length);
     this.held = new Int32Array(parts.spaces.length);
   }
 
@@ -300,6 +306,17 @@ export class CommandContext {
   /** The shard of the key bytes[start, end). */
   shardOfKey(bytes: Buffer, start: number, end: number): number {
     return this.shardOfSlot[slotOf(bytes, start, end)];
+  }
+
+  /** May the running command use this shard? Not if it belongs to another region. */
+  mayUse(shard: number): boolean {
+    const { raft } = this;
+    return raft === null || raft.count === 1 || this.admitted[raft.regionOfShard[shard]] !== 0;
+  }
+
+  /** May this node change a latched shard by its own decision? With Raft only the leader may. */
+  leads(shard: number): boolean {
+    return this.raft === null || this.raft.leads(shard);
   }
 
   holds(shard: number): boolean {

@@ -3,6 +3,7 @@ import type { Args } from '../resp/args.ts';
 import { RUNS } from '../scripting/script-store.ts';
 
 export const ERR = {
+  CROSS_REGION: "CROSSSLOT Keys in request don't belong to the same region",
   WRONGTYPE: 'WRONGTYPE Operation against a key holding the wrong kind of value',
   NO_CLUSTER: 'ERR This instance has cluster support disabled',
   NO_SHUTDOWN: 'ERR No shutdown in progress.',

@@ -3,6 +3,7 @@
  * It has no socket. The connection (src/net) sets `peer`, through which the session can act on it.
  */
 
+import { type RaftWords, READ_MODE } from '../raft/raft-memory.ts';
 import type { DeferredCleanup } from '../../native-free-shm/deferred-cleanup.ts';
 import type { Latch } from '../../native-free-shm/latch.ts';
 import type { SnapshotMemoryGauge } from '../../native-free-shm/snapshot-memory-gauge.ts';
@@ -62,6 +63,8 @@ export interface ServerContext extends InfoSource {
   readonly cleanup: DeferredCleanup;
   readonly replication: StreamLog;
   readonly topology: TopologyTable;
+  /** Null: Raft is off. */
+  readonly raft: RaftWords | null;
   /** Sends replicas a command without keys: `name`, and the arguments from `first` on. In EXEC and scripts it is part of their transaction. */
   propagate(session: Session, name: string, args: Args, first: number): void;
   /** Number of this thread. */
@@ -123,6 +126,16 @@ export class Session implements Listener {
   noEvict = false;
   noTouch = false;
   closeAfterReply = false;
+  /** A READ_MODE number. */
+  readMode: number = READ_MODE.standard;
+  /** With READ_MODE.stale: the greatest age of a follower's data. */
+  staleMs = 0;
+  /** With READ_MODE.after: a follower must have applied this index of this region. */
+  afterRegion = 0;
+  afterIndex = 0;
+  /** With Raft: the last write that ran on this node is committed when this shard is durable up to this position. -1: none. */
+  lastWriteShard = -1;
+  lastWritePosition = 0;
   /** What a replica has told about itself (REPLCONF). */
   replicaOptions: ReplicaOptions | null = null;
   /** The client is a replica. Null: it is not. */
@@ -245,5 +258,6 @@ export class Session implements Listener {
     this.replyMode = REPLY_MODE.on;
     this.noEvict = false;
     this.noTouch = false;
+    this.readMode = READ_MODE.standard;
   }
 }

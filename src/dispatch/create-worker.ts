@@ -64,7 +64,7 @@ export interface WorkerParts {
   fail: ExecutorParts['fail'];
   /** Creates what session commands see of the thread. */
   makeContext: (
-    own: Pick<ServerContext, 'watches' | 'blocked' | 'feedReaders' | 'users' | 'propagate'>,
+    own: Pick<ServerContext, 'watches' | 'blocked' | 'feedReaders' | 'users' | 'propagate' | 'raft'>,
   ) => ServerContext;
   /** Gets the duration of each eviction cycle, in ms. */
   noteEviction?: (ms: number) => void;
@@ -169,11 +169,12 @@ export function createWorker(parts: WorkerParts): Worker {
   const listeners = new ModificationNotifier(interests, pushes, readyKeys, localDeadlines);
   for (const one of [ctx, serving]) {
     one.listeners = listeners;
+    one.raft = access.raft;
     one.reads = pushes.reads;
     one.scripting = parts.scripting;
   }
   const feedReaders = new FeedReaders(blocked, executor.batch, rings.worker);
-  const server = parts.makeContext({ watches, blocked, feedReaders, users: parts.users, propagate: propagator(ctx) });
+  const server = parts.makeContext({ watches, blocked, feedReaders, users: parts.users, propagate: propagator(ctx), raft: access.raft });
   const timing = new CommandTiming(parts.commands.byId, server, parts.steadyMs, ctx, parts.reply, parts.running);
   const evictor = new Evictor(executor, parts.steadyMs, parts.noteEviction ?? (() => {}));
   const facts = { ...parts.facts, overMemory: () => executor.memory.isRefusing() };

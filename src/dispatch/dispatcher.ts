@@ -9,6 +9,8 @@
  * Invariant 1: a parked session runs no further command until its reply has come, so each client sees its commands run in order. It is
  *              in one place only: PausedCommands, WaitingCommands, ForwardedCommands, BlockedClients, or with the acceptor.
  */
+import { ERR } from '../command-api/errors.ts';
+import { HERE, RegionGate, SEVERAL_REGIONS } from './region-gate.ts';
 import type { LatchPriority } from '../../native-free-shm/latch-priority.ts';
 import { COUNTER } from '../admin/server-counters.ts';
 import type { Command, CommandTable } from '../command-api/command.ts';
@@ -20,7 +22,7 @@ import { decodeForward, decodeServed, encodeServed, MESSAGE } from '../messages/
 import type { PushHub } from '../pubsub/push-hub.ts';
 import type { Args } from '../resp/args.ts';
 import type { ReplyWriter } from '../resp/reply-writer.ts';
-import { GATE_BITS, GENERATION_BITS, PROCESS_BITS } from '../shard/shared-memory.ts';
+import { GATE_BITS, GENERATION_BITS, PROCESS_BITS, STATE } from '../shard/shared-memory.ts';
 import type { BlockedClients } from './blocked-clients.ts';
 import { ANSWERED, CommandReplies, PARKED } from './command-replies.ts';
 import type { CommandTiming } from './command-timing.ts';
@@ -54,6 +56,7 @@ export const LATER = 3;
 /** Between MULTI and EXEC: the command is not one of those that are queued. */
 const NOT_QUEUED = 2;
 
+const NOT_LEADER = 'CLUSTERDOWN This node does not lead the region';
 const COMMANDS_PROCESSED = COUNTER.commandsProcessed;
 const SINGLE_SHARD_COMMANDS = COUNTER.singleShardCommands;
 const OWNER_COMMANDS = COUNTER.ownerCommands;
@@ -81,6 +84,10 @@ export interface DispatcherParts {
 export class Dispatcher {
   /** With the setting `cross-shard ring`, commands of a single shard run on the worker that owns it. */
   ringMode = false;
+  /** Null: Raft is off. */
+  readonly regionGate: RegionGate | null;
+  /** Takes a command for a region that this node cannot serve now. Returns ANSWERED or PARKED. Null: the command is refused. */
+  elsewhere: ((session: Session, command: Command, args: Args, region: number) => number) | null = null;
   readonly scripts: Scripts;
   readonly pipelineBatch: PipelineBatch;
   private readonly server: ServerContext;
@@ -115,6 +122,7 @@ export class Dispatcher {
     this.commands = executor.commands;
     this.executor = executor;
     this.facts = parts.facts;
+    this.regionGate = server.raft === null ? null : new RegionGate(server.raft, executor);
     this.memory = executor.memory;
     this.evictor = parts.evictor;
     this.reply = reply;
@@ -138,7 +146,11 @@ export class Dispatcher {
     this.paused = new PausedCommands(counters);
     const { reads } = server.pushes;
     const forwarded = (this.forwarded = new ForwardedCommands({ ...parts, transport, replies, reads }));
-    this.waiting = new WaitingCommands({ ...parts, transport, replies, forwarded, transactions, scripts });
+    this.waiting = new WaitingCommands({
+      ...{ ...parts, transport, replies, forwarded, transactions, scripts },
+      regionGate: this.regionGate,
+      dispatchAgain: this.dispatchAgain,
+    });
   }
 
   /** Runs a command. Returns ANSWERED, or PARKED. */
@@ -175,6 +187,8 @@ export class Dispatcher {
       const refusal = refuseToReplica(command);
       if (refusal !== null) return this.replies.refuse(session, command, refusal, start);
     } else if ((bits & GATE_BITS) !== 0 || this.memory.isLimited) {
+      const region = this.admit(session, command, args, bits);
+      if (region !== HERE) return this.passOn(session, command, args, region, start);
       this.evictor.makeRoomFor(command);
       const refusal = refuseByState(command, this.facts, bits);
       if (refusal !== null) return this.replies.refuse(session, command, refusal, start);
@@ -223,6 +237,17 @@ export class Dispatcher {
     return this.forward(session, command, args, shard);
   }
 
+  /** As RegionGate.admit. While the process starts, or a script of this thread runs, the other gate refuses. */
+  private admit(session: Session, command: Command, args: Args, bits: number): number {
+    if ((bits & (STATE.raft | STATE.loading)) !== STATE.raft || this.executor.ctx.inScript) return HERE;
+    return this.regionGate!.admit(session, command, args);
+  }
+
+  private passOn(session: Session, command: Command, args: Args, region: number, start: number): number {
+    if (region === SEVERAL_REGIONS) return this.replies.refuse(session, command, ERR.CROSS_REGION, start);
+    return this.elsewhere?.(session, command, args, region) ?? this.replies.refuse(session, command, NOT_LEADER, start);
+  }
+
   /** Rights have changed: this thread learns them before it runs the next command. */
   renew(bits: number): void {
     this.server.users.sync();
@@ -249,7 +274,7 @@ export class Dispatcher {
   }
 
   private isForwarded(shard: number): boolean {
-    return this.ringMode && this.ownerOf[shard] !== this.transport.worker;
+    return this.ringMode && this.regionGate === null && this.ownerOf[shard] !== this.transport.worker;
   }
 
   /** Runs a command while a slow script runs on this thread. Only few commands may: the others get BUSY, or LATER. */
@@ -300,6 +325,8 @@ export class Dispatcher {
     if ((bits & GATE_BITS) === 0 && !this.memory.isLimited && command.isPlain && command.run !== null) {
       return this.queue(session, transaction, command, args, command.flagBits, start);
     }
+    const region = command.runsTransaction ? this.admit(session, command, args, bits) : HERE;
+    if (region !== HERE) return this.passOn(session, command, args, region, start);
     this.evictor.makeRoom();
     const { duringMulti } = command.spec;
     const flags = command.runsTransaction ? transaction.gateFlags(command) : this.flagsOf(command, args);
@@ -360,7 +387,8 @@ export class Dispatcher {
   private forward(session: Session, command: Command, args: Args, shard: number): typeof PARKED {
     const owner = this.ownerOf[shard];
     // it runs here if the shard has just moved to this worker, or if it is too long for a message
-    if (owner === this.transport.worker || !this.forwarded.forward(session, command, args, owner))
+    // with Raft, too: the worker that holds a reply must know what the command has read and written
+    if (owner === this.transport.worker || this.regionGate !== null || !this.forwarded.forward(session, command, args, owner))
       this.waiting.add(session, command, args);
     return PARKED;
   }
@@ -402,7 +430,7 @@ export class Dispatcher {
   poll(): boolean {
     this.transport.receive(this.onMessage);
     this.waiting.retry();
-    this.paused.resume(this.facts.stateBits(), this.resumePaused);
+    this.paused.resume(this.facts.stateBits(), this.dispatchAgain);
     this.publish();
     return this.transport.hasMore();
   }
@@ -413,8 +441,8 @@ export class Dispatcher {
     else this.waiting.addForwarded(decodeForward(buf, start, end), this.transport.sender);
   };
 
-  /** Runs a command whose pause is over. */
-  private readonly resumePaused = (session: Session, args: Args): void => {
+  /** Runs a command that has waited, as if it had just arrived. The caller has cleared `session.parked`. */
+  readonly dispatchAgain = (session: Session, args: Args): void => {
     const { reply } = this;
     this.executor.clockMs = session.nowMs = this.server.nowMs();
     const start = reply.mark();

@@ -4,6 +4,7 @@
  * Invariant 1: before a command runs it passes the state part of the gate again (rule "decide under the latch").
  * Invariant 2: one command of a thread at a time may request priority for its latches (rule "wait without latches").
  */
+import { HERE, type RegionGate } from './region-gate.ts';
 import type { LatchPriority } from '../../native-free-shm/latch-priority.ts';
 import { COUNTER } from '../admin/server-counters.ts';
 import type { SlowLogClient } from '../admin/slow-log.ts';
@@ -32,6 +33,9 @@ import { execRefused, type Transactions } from './transactions.ts';
 const ATTEMPTS_BEFORE_PRIORITY = 8;
 /** The client of a forwarded command has disconnected. */
 const UNKNOWN_CLIENT: SlowLogClient = { addr: '', name: '' };
+
+/** Outcome of `run`: this node no longer serves the region of the command. */
+const ELSEWHERE = -1;
 
 interface WaitingCommand {
   /** Null: another worker forwarded the command. */
@@ -69,6 +73,8 @@ export interface WaitingCommandsParts {
   timing: CommandTiming;
   latchPriority: LatchPriority;
   readyKeys: ReadyKeys;
+  regionGate: RegionGate | null;
+  dispatchAgain: (session: Session, args: Args) => void;
   /** This thread's. */
   counters: Float64Array;
 }
@@ -157,9 +163,7 @@ export class WaitingCommands {
     const { large } = executor.ctx;
     large.use(item.privates);
     if (item.session !== null && item.session.peer === null) {
-      large.dropPrivates();
-      this.setThrottled(item, false);
-      this.leavePriority(item);
+      this.abandon(item);
       return true;
     }
     executor.clockMs = server.nowMs();
@@ -168,6 +172,12 @@ export class WaitingCommands {
     reply.resp = item.resp;
     const outcome = this.run(item);
     reply.resp = kept;
+    if (outcome === ELSEWHERE) {
+      this.abandon(item);
+      item.session!.parked = false;
+      this.parts.dispatchAgain(item.session!, item.args);
+      return true;
+    }
     if (outcome === GATE) transport.pollAgain();
     if (outcome !== DONE) {
       item.privates = large.leave();
@@ -178,12 +188,20 @@ export class WaitingCommands {
     return true;
   }
 
+  private abandon(item: WaitingCommand): void {
+    this.parts.executor.ctx.large.dropPrivates();
+    this.setThrottled(item, false);
+    this.leavePriority(item);
+  }
+
   /** Passes the gate and runs the command; an outcome of `Executor.execute`. */
   private run(item: WaitingCommand): number {
     const { executor, reply, facts, evictor, server, timing, transactions, latchPriority } = this.parts;
     evictor.makeRoomFor(item.command);
     const bits = facts.stateBits();
     server.users.sync();
+    if ((bits & STATE.raft) !== 0 && this.parts.regionGate!.admit(item.session!, item.command, item.args) !== HERE)
+      return ELSEWHERE;
     const transaction = item.command.runsTransaction ? item.session!.multi : null;
     const flags =
       transaction === null

@@ -55,7 +55,7 @@ export function createProcessMemory(
   return {
     // a replica loads the snapshot of its master into hidden databases
     shared: createSharedMemory({
-      ...{ shards, workers: firstWorkers, mostWorkers: workers },
+      ...{ shards, workers: firstWorkers, mostWorkers: workers, hasRaft: settings.flag('raft') },
       ...{ databases, rootCount: 2 * databases, arenaBytes, hashKey },
     }),
     settings: settingsMemory,

@@ -1,4 +1,5 @@
 /** One thread's access to all shards: headers, latches, keyspaces, doorbells and heartbeats in the shared memory. */
+import { RaftWords } from '../raft/raft-memory.ts';
 import { Arena } from '../../native-free-shm/arena.ts';
 import { CopyOnWriteStore } from '../../native-free-shm/copy-on-write-store.ts';
 import { DOORBELL_WORDS, Doorbell } from '../../native-free-shm/doorbell.ts';
@@ -34,6 +35,8 @@ export class ShardAccess {
   /** The shard of each hash slot. */
   readonly shardOfSlot: Uint8Array;
   readonly owners: ShardOwners;
+  /** Null: Raft is off. */
+  readonly raft: RaftWords | null;
   /** By shard: old bytes that a snapshot needs. */
   readonly snapshots: readonly CopyOnWriteStore[];
   /** Memory used by all snapshots. */
@@ -67,6 +70,7 @@ export class ShardAccess {
     );
     this.shardOfSlot = new Uint8Array(shared.slots);
     this.owners = new ShardOwners(shared.owners);
+    this.raft = shared.raft === null ? null : new RaftWords(shared.raft);
     this.snapshotMemory = new SnapshotMemoryGauge(this.process, PROCESS.snapshotMemory, () => {
       return (Atomics.or(this.process, PROCESS.state, STATE.snapshotFull) & STATE.snapshotFull) === 0;
     });

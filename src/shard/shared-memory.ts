@@ -12,6 +12,7 @@
  * This memory describes a shard completely, so any thread can serve any key. Sockets, timers and files are not here.
  */
 
+import { createRaftMemory, type RaftMemory } from '../raft/raft-memory.ts';
 import { type ArenaMemory, createArenaMemory } from '../../native-free-shm/arena.ts';
 import { type CopyOnWriteMemory, createCopyOnWriteMemory } from '../../native-free-shm/copy-on-write-store.ts';
 import { DOORBELL_WORDS } from '../../native-free-shm/doorbell.ts';
@@ -106,6 +107,8 @@ export const STATE = {
   stale: 4096,
   /** A replica loads a snapshot beside the data that it serves. Commands with the flag no_async_loading are refused. */
   asyncLoading: 8192,
+  /** Raft is on, and this node is not the leader of a single region: commands pass src/dispatch/region-gate.ts. */
+  raft: 16384,
 } as const;
 /**
  * The upper half of PROCESS.state is a generation. It is incremented when facts change that commands were admitted by, such as the rights of
@@ -128,10 +131,11 @@ export const PROCESS_BITS =
   STATE.readOnly |
   STATE.stale |
   STATE.asyncLoading |
+  STATE.raft |
   GENERATION_BITS;
 export const LOADING_BITS = STATE.loading | STATE.asyncLoading;
 /** They can stay set for ever. */
-export const ROLE_BITS = STATE.replica | STATE.readOnly;
+export const ROLE_BITS = STATE.replica | STATE.readOnly | STATE.raft;
 /** Most commands get BUSY. */
 export const BUSY_BITS = STATE.scriptBusy | STATE.functionBusy;
 /** Some or all commands wait, and keys do not expire. */
@@ -141,7 +145,7 @@ export const WAIT_BITS = PAUSE_BITS | STATE.snapshotFull;
 /** With one of these bits the gate refuses or delays some commands (src/dispatch/gate.ts). */
 export const GATE_BITS = STATE_GENERATION - 1;
 /** The same for commands that only read. */
-export const READ_GATE_BITS = STATE.loading | STATE.pausedAll | STATE.stale | BUSY_BITS;
+export const READ_GATE_BITS = STATE.loading | STATE.pausedAll | STATE.stale | STATE.raft | BUSY_BITS;
 
 /**
  * Bits of SHARD.interest: a client waits for, watches or tracks a key of this shard. `settling`: a blocked client must be served that needs
@@ -198,6 +202,8 @@ export interface SharedMemory {
   slots: SharedArrayBuffer;
   /** The owner of each shard (shard-owners.ts). */
   owners: SharedArrayBuffer;
+  /** Null: Raft is off. */
+  raft: RaftMemory | null;
 }
 
 const GIB = 2 ** 30;
@@ -219,6 +225,7 @@ export interface SharedMemoryOptions {
   rootCount?: number;
   /** Address space of one shard's arena in bytes. */
   arenaBytes: number;
+  hasRaft?: boolean;
   hashKey: [number, number];
 }
 
@@ -234,14 +241,17 @@ export function createSharedMemory(options: SharedMemoryOptions): SharedMemory {
       snapshot: createCopyOnWriteMemory(Math.ceil(options.arenaBytes / 2)),
     });
   }
+  const process = new SharedArrayBuffer(PROCESS_WORDS * 4);
+  if (options.hasRaft) new Int32Array(process)[PROCESS.state] = STATE.raft;
   return {
-    process: new SharedArrayBuffer(PROCESS_WORDS * 4),
+    process,
     shards,
     hashKey: options.hashKey,
     mostWorkers: options.mostWorkers ?? options.workers,
     databases: options.databases,
     slots: createSlotMap(options.shards),
     owners: createShardOwners(options.shards, options.workers),
+    raft: options.hasRaft ? createRaftMemory(options.shards) : null,
   };
 }
 

@@ -40,7 +40,7 @@ const MAY_IMPORT: Record<string, readonly string[]> = {
   'src/replication': ['native-free-shm', 'src/env'],
   'src/persistence': ['native-free-shm', 'src/resp', 'src/datatypes', 'src/keyspace', 'src/env', 'src/journal'],
   'src/admin': ['native-free-shm', 'src/resp', 'src/env', 'src/replication'],
-  'src/shard': ['native-free-shm', 'src/resp', 'src/datatypes', 'src/keyspace', 'src/journal', 'src/env'],
+  'src/shard': ['native-free-shm', 'src/resp', 'src/datatypes', 'src/keyspace', 'src/journal', 'src/env', 'src/raft'],
   'src/cluster': ['native-free-shm', 'src/resp', 'src/keyspace'],
   'src/pubsub': ['native-free-shm', 'src/resp', 'src/keyspace', 'src/cluster'],
   'src/raft': ['native-free-shm', 'src/resp', 'src/env', 'src/journal', 'src/persistence'],
