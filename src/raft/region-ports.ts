@@ -8,6 +8,7 @@ import type {
   ShardRange,
   SnapshotHead,
   SnapshotOffer,
+  Timing,
   Vote,
 } from './core/raft-types.ts';
 
@@ -129,4 +130,33 @@ export interface RegionLimits {
   /** A snapshot is due when the log has grown by this much since the last one. */
   readonly snapshotAfterBytes: number;
   readonly logKeepBytes: number;
+  /** Rounds are sent and applied in batches of this size; 1 MiB unless given. Read once. */
+  readonly batchBytes?: number;
+}
+
+export interface RegionPorts {
+  readonly store: RegionStore;
+  readonly peers: Peers;
+  readonly data: RegionData;
+}
+
+/** What all regions of a node share. */
+export interface RegionHost {
+  readonly id: NodeId;
+  readonly shardCount: number;
+  readonly timing: Timing;
+  readonly limits: RegionLimits;
+  /** Never runs backwards, and goes on while the process is stopped. */
+  nowMs(): number;
+  random(): number;
+  /** Runs `task` after the events that are ready now. */
+  defer(task: () => void): void;
+  log(text: string): void;
+  /** The node cannot go on. */
+  fatal(error: Error): void;
+  wantedRegions(): number;
+  /** Whether the leader of region 0 should lead all regions. Otherwise the leaders spread. */
+  gathersLeaders(): boolean;
+  /** Opens the folder of a region, or creates it durably. */
+  open(region: number, shards: ShardRange): RegionPorts;
 }

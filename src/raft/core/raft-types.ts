@@ -22,8 +22,6 @@ export interface Member extends NodeAddress {
 /** Plain data, which JSON keeps. A change makes a new object. */
 export interface Members {
   readonly nodes: readonly Member[];
-  /** The highest id that was ever a member. */
-  readonly lastId: NodeId;
 }
 
 /** Files and messages name a kind by its position here. */
@@ -131,4 +129,13 @@ export interface Timing {
   readonly electionMs: number;
   /** No clock runs faster or slower than true time by more than this share. */
   readonly drift: number;
+}
+
+export interface CoreOptions {
+  readonly id: NodeId;
+  readonly timing: Timing;
+  /** A message takes no further round once it has this size. */
+  readonly messageBytes: number;
+  /** From 0 up to, but without, 1. */
+  random(): number;
 }

@@ -1,0 +1,87 @@
+/** What a leader knows about one follower, and how much it may send to it. */
+import { sizeOfRound } from './raft-log.ts';
+import type { NodeId, Round } from './raft-types.ts';
+
+export class FollowerProgress {
+  readonly id: NodeId;
+  isVoter = false;
+  /** It has stored the leader's log up to here. */
+  match = 0;
+  /** The next round to send. */
+  next: number;
+  /** The newest broadcast that it has answered. */
+  number = 0;
+  heardAtMs = -Infinity;
+  /** When it last reached the end that the log had shortly before. */
+  caughtUpAtMs = -Infinity;
+  removedAtMs = Infinity;
+  /** No snapshot goes to it before this time; Infinity while one is on its way. */
+  snapshotAtMs = -Infinity;
+  needsMessage = false;
+  /** Sent, and not acknowledged. */
+  bytesInFlight = 0;
+  newestStamp = 0;
+  /** It made this stamp before a broadcast that a majority has answered. */
+  confirmedStamp = 0;
+  private waitingStamp = 0;
+  private waitingNumber = 0;
+  private inFlight: { lastIndex: number; bytes: number }[] = [];
+  /** How far the last probe went back; 0 while rounds flow. */
+  private probeStep = 0;
+  private goalIndex = 0;
+  private goalUntilMs = -Infinity;
+
+  constructor(id: NodeId, next: number) {
+    this.id = id;
+    this.next = next;
+  }
+
+  /** The leader searches the last common round, with messages that carry none. */
+  get isProbing(): boolean {
+    return this.probeStep > 0;
+  }
+
+  sent(rounds: readonly Round[]): void {
+    let bytes = 0;
+    for (const round of rounds) bytes += sizeOfRound(round);
+    this.next += rounds.length;
+    this.inFlight.push({ lastIndex: this.next - 1, bytes });
+    this.bytesInFlight += bytes;
+  }
+
+  acknowledged(index: number): void {
+    this.match = Math.max(this.match, index);
+    while (this.inFlight.length > 0 && this.inFlight[0].lastIndex <= index)
+      this.bytesInFlight -= this.inFlight.shift()!.bytes;
+    if (this.match < this.next - 1) return;
+    this.next = this.match + 1;
+    this.probeStep = 0;
+  }
+
+  /** Goes back in steps that double. It tries the base of the log before it settles for a snapshot. */
+  rejected(index: number, lastPossible: number, baseIndex: number): void {
+    const isOutdated = index <= this.match || (this.isProbing && index !== this.next - 1);
+    if (isOutdated) return;
+    this.probeStep = Math.max(1, this.probeStep * 2);
+    const guess = Math.min(lastPossible, Math.max(index - this.probeStep, baseIndex));
+    this.next = Math.max(this.match, guess) + 1;
+    this.inFlight = [];
+    this.bytesInFlight = 0;
+    this.needsMessage = true;
+  }
+
+  measureLag(lastIndex: number, nowMs: number, allowedMs: number): void {
+    if (this.match < this.goalIndex) return;
+    if (nowMs <= this.goalUntilMs || this.match === lastIndex) this.caughtUpAtMs = nowMs;
+    this.goalIndex = lastIndex;
+    this.goalUntilMs = nowMs + allowedMs;
+  }
+
+  /** The broadcast `number` begins. One stamp at a time waits for its confirmation. */
+  advanceStamps(number: number, confirmed: number): void {
+    if (this.waitingNumber > confirmed) return;
+    this.confirmedStamp = this.waitingStamp;
+    this.waitingStamp = this.newestStamp;
+    this.waitingNumber = number;
+  }
+}

@@ -1,0 +1,259 @@
+/** One term as leader: replication, commit, confirmations and the lease. Nothing of it outlives the term. */
+import { FollowerProgress } from './follower-progress.ts';
+import { encodeMembers, hasMajority, isVoter, memberOf } from './members.ts';
+import { NO_BYTES, type RaftLog } from './raft-log.ts';
+import {
+  type AppendAnswer,
+  type CoreOptions,
+  type Members,
+  type Message,
+  NOBODY,
+  type NodeId,
+  type Round,
+  type RoundKind,
+} from './raft-types.ts';
+
+const NO_ROUNDS: readonly Round[] = [];
+/** A follower may have this many full messages unacknowledged. */
+const WINDOW_MESSAGES = 8;
+
+export class Leadership {
+  readonly term: number;
+  followers: FollowerProgress[] = [];
+  /** The newest broadcast that a majority has answered, and when it was sent. */
+  confirmed = 0;
+  confirmedAtMs = -Infinity;
+  /** A follower that has asked to lead. The driver decides, and resets it. */
+  applicant = NOBODY;
+  private readonly options: CoreOptions;
+  private readonly log: RaftLog;
+  private readonly outbox: Message[];
+  private readonly noopIndex: number;
+  private readonly electedAtMs: number;
+  private number = 0;
+  /** When the broadcasts behind `confirmed` were sent. */
+  private readonly sentAtMs: number[] = [];
+  private wantsBroadcast = false;
+  private heartbeatAtMs = 0;
+  private announcedCommit = 0;
+  private hasLease = true;
+  private votes = false;
+  private majority = 1;
+
+  constructor(options: CoreOptions, term: number, log: RaftLog, outbox: Message[], nowMs: number) {
+    this.options = options;
+    this.term = term;
+    this.log = log;
+    this.outbox = outbox;
+    this.electedAtMs = nowMs;
+    this.trackMembers(nowMs);
+    this.noopIndex = this.propose('noop', NO_BYTES);
+  }
+
+  /** Only a commit in its own term tells a leader what earlier leaders have committed. */
+  get knowsCommit(): boolean {
+    return this.log.committed >= this.noopIndex;
+  }
+
+  /** A majority refuses votes for `electionMs` on its clocks, which may run fast while this one runs slow. */
+  get leaseUntilMs(): number {
+    if (!this.hasLease || !this.knowsCommit) return -Infinity;
+    const { electionMs, drift } = this.options.timing;
+    return this.confirmedAtMs + (electionMs * (1 - drift)) / (1 + drift);
+  }
+
+  get mayChangeMembers(): boolean {
+    return this.knowsCommit && this.log.membersIndex <= this.log.committed;
+  }
+
+  get isRemoved(): boolean {
+    return !this.votes && this.mayChangeMembers;
+  }
+
+  follower(id: NodeId): FollowerProgress | undefined {
+    for (const follower of this.followers) if (follower.id === id) return follower;
+    return undefined;
+  }
+
+  isReachable(id: NodeId, nowMs: number): boolean {
+    if (id === this.options.id) return true;
+    return nowMs - (this.follower(id)?.heardAtMs ?? -Infinity) < this.options.timing.electionMs;
+  }
+
+  hasLostMajority(nowMs: number): boolean {
+    const sinceMs = nowMs - 2 * this.options.timing.electionMs;
+    if (this.electedAtMs > sinceMs || this.confirmedAtMs > sinceMs) return false;
+    return !hasMajority(this.log.members, (id) => (this.follower(id)?.heardAtMs ?? nowMs) > sinceMs);
+  }
+
+  /** The reachable voter with the longest log, or NOBODY. */
+  bestSuccessor(nowMs: number): NodeId {
+    const able = this.followers.filter((follower) => follower.isVoter && this.isReachable(follower.id, nowMs));
+    return able.sort((a, b) => b.match - a.match || b.heardAtMs - a.heardAtMs)[0]?.id ?? NOBODY;
+  }
+
+  caughtUpLearner(nowMs: number): NodeId {
+    const sinceMs = nowMs - this.options.timing.heartbeatMs;
+    for (const { id, isVoter, removedAtMs, caughtUpAtMs } of this.followers)
+      if (!isVoter && removedAtMs === Infinity && caughtUpAtMs >= sinceMs) return id;
+    return NOBODY;
+  }
+
+  /** Returns the index of the new round. */
+  propose(kind: RoundKind, bytes: Uint8Array): number {
+    this.log.append({ index: this.log.lastIndex + 1, term: this.term, kind, bytes });
+    this.wantsBroadcast = true;
+    return this.log.lastIndex;
+  }
+
+  /** `members` differ from the present ones in one node, so all their majorities overlap. */
+  changeMembers(members: Members, nowMs: number): number {
+    if (!this.mayChangeMembers) throw new Error('The members cannot change yet');
+    const index = this.propose('members', encodeMembers(members));
+    this.trackMembers(nowMs);
+    return index;
+  }
+
+  /** Returns the number that `confirmed` must reach for the reads that have run by now. */
+  confirmReads(): number {
+    this.wantsBroadcast = true;
+    return this.number + 1;
+  }
+
+  /** Tells a voter to take over, if it has the whole log. */
+  transferTo(to: NodeId): boolean {
+    const follower = this.follower(to);
+    if (!follower?.isVoter || follower.match < this.log.lastIndex) return false;
+    this.hasLease = false; // for the rest of the term: the message may arrive at any later time
+    this.outbox.push({ kind: 'timeoutNow', from: this.options.id, to, term: this.term });
+    return true;
+  }
+
+  /** A follower that needs a snapshot now, or NOBODY. The driver sends one, and calls `snapshotEnded`. */
+  takeSnapshotReceiver(nowMs: number): NodeId {
+    for (const follower of this.followers) {
+      if (follower.next > this.log.baseIndex || nowMs < follower.snapshotAtMs) continue;
+      if (follower.removedAtMs !== Infinity || !this.isReachable(follower.id, nowMs)) continue;
+      follower.snapshotAtMs = Infinity;
+      return follower.id;
+    }
+    return NOBODY;
+  }
+
+  snapshotEnded(to: NodeId, nowMs: number): void {
+    const follower = this.follower(to);
+    if (follower) follower.snapshotAtMs = nowMs + this.options.timing.electionMs;
+  }
+
+  /** A commit travels with the next round. Only if none comes up to the tick does it get a message of its own. */
+  tick(nowMs: number): void {
+    if (nowMs >= this.heartbeatAtMs || this.announcedCommit < this.log.committed) this.wantsBroadcast = true;
+    const sinceMs = nowMs - 2 * this.options.timing.electionMs;
+    if (this.followers.some((follower) => follower.removedAtMs < sinceMs))
+      this.followers = this.followers.filter((follower) => follower.removedAtMs >= sinceMs);
+  }
+
+  onAnswer(answer: AppendAnswer, nowMs: number): void {
+    const follower = this.follower(answer.from);
+    if (!follower) return;
+    follower.heardAtMs = nowMs;
+    follower.number = Math.max(follower.number, answer.number);
+    follower.newestStamp = answer.stamp;
+    if (answer.rejected > 0) follower.rejected(answer.rejected, answer.index, this.log.baseIndex);
+    else follower.acknowledged(answer.index);
+    follower.measureLag(this.log.lastIndex, nowMs, this.options.timing.electionMs);
+    this.advanceCommit();
+    this.advanceConfirmed();
+  }
+
+  advanceCommit(): void {
+    const index = this.reachedByMajority(this.log.stored, matchOf);
+    // a round of an older term can be overwritten even when a majority has it (figure 8 of the Raft paper)
+    if (this.log.termAt(index) === this.term) this.log.commit(index);
+  }
+
+  /** Puts all that is due into the outbox. */
+  flush(nowMs: number): void {
+    if (this.wantsBroadcast) this.beginBroadcast(nowMs);
+    const { messageBytes } = this.options;
+    for (const follower of this.followers) {
+      while (this.hasRoundsFor(follower) && follower.bytesInFlight < WINDOW_MESSAGES * messageBytes) {
+        const rounds = this.log.read(follower.next, this.log.lastIndex, messageBytes);
+        this.sendAppend(follower, rounds);
+        follower.sent(rounds);
+      }
+      if (follower.needsMessage) this.sendAppend(follower, NO_ROUNDS);
+    }
+  }
+
+  private hasRoundsFor(follower: FollowerProgress): boolean {
+    return !follower.isProbing && follower.next > this.log.baseIndex && follower.next <= this.log.lastIndex;
+  }
+
+  private beginBroadcast(nowMs: number): void {
+    this.wantsBroadcast = false;
+    this.heartbeatAtMs = nowMs + this.options.timing.heartbeatMs;
+    this.announcedCommit = this.log.committed;
+    this.number++;
+    this.sentAtMs.push(nowMs);
+    for (const follower of this.followers) {
+      follower.needsMessage = true;
+      follower.advanceStamps(this.number, this.confirmed);
+    }
+    if (this.majority === 1) this.advanceConfirmed();
+  }
+
+  private sendAppend(follower: FollowerProgress, rounds: readonly Round[]): void {
+    // a follower that waits for a snapshot gets heartbeats that fit every log
+    const previousIndex = follower.next > this.log.baseIndex ? follower.next - 1 : 0;
+    follower.needsMessage = false;
+    this.outbox.push({
+      kind: 'append',
+      from: this.options.id,
+      to: follower.id,
+      term: this.term,
+      previousIndex,
+      previousTerm: previousIndex === 0 ? 0 : this.log.termAt(previousIndex),
+      rounds,
+      committed: this.log.committed,
+      number: this.number,
+      stamp: this.knowsCommit ? follower.confirmedStamp : 0,
+    });
+  }
+
+  private advanceConfirmed(): void {
+    const number = Math.min(this.number, this.reachedByMajority(this.number, numberOf));
+    for (; this.confirmed < number; this.confirmed++) this.confirmedAtMs = this.sentAtMs.shift()!;
+  }
+
+  /** The highest value that a majority of the voters has reached. Groups are small, so counting beats sorting. */
+  private reachedByMajority(own: number, read: (follower: FollowerProgress) => number): number {
+    let best = 0;
+    for (let i = 0; i <= this.followers.length; i++) {
+      const value = i < this.followers.length ? read(this.followers[i]) : own;
+      if (value <= best) continue;
+      let count = this.votes && own >= value ? 1 : 0;
+      for (const follower of this.followers) if (follower.isVoter && read(follower) >= value) count++;
+      if (count >= this.majority) best = value;
+    }
+    return best;
+  }
+
+  /** A removed node stays a follower for a short time, so that it learns of its removal. */
+  private trackMembers(nowMs: number): void {
+    const { members, lastIndex } = this.log;
+    for (const { id } of members.nodes)
+      if (id !== this.options.id && !this.follower(id)) this.followers.push(new FollowerProgress(id, lastIndex + 1));
+    for (const follower of this.followers) {
+      follower.isVoter = isVoter(members, follower.id);
+      follower.removedAtMs = memberOf(members, follower.id) ? Infinity : Math.min(follower.removedAtMs, nowMs);
+    }
+    this.majority = (members.nodes.filter((node) => node.isVoter).length >> 1) + 1;
+    this.votes = isVoter(members, this.options.id);
+    // the last remaining voter would elect itself without waiting
+    if (!this.votes) this.hasLease = false;
+  }
+}
+
+const matchOf = (follower: FollowerProgress): number => follower.match;
+const numberOf = (follower: FollowerProgress): number => follower.number;

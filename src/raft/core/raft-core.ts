@@ -1,0 +1,262 @@
+/**
+ * Raft without clock, socket or disk: terms, elections, and the follower's side of replication. `Leadership` is the leader's side.
+ * The driver feeds it, stores `vote` and the log, calls `flush`, and sends the outbox, but only after `vote` is on stable storage.
+ */
+import { Freshness } from './freshness.ts';
+import { Leadership } from './leadership.ts';
+import { hasMajority, isVoter, votersOf } from './members.ts';
+import type { RaftLog } from './raft-log.ts';
+import {
+  type Append,
+  type CoreOptions,
+  type LogPosition,
+  type Message,
+  NOBODY,
+  type NodeId,
+  type Role,
+  type SnapshotHead,
+  type SnapshotOffer,
+  type Vote,
+  type VoteAnswer,
+  type VoteRequest,
+} from './raft-types.ts';
+
+export class RaftCore {
+  readonly id: NodeId;
+  readonly log: RaftLog;
+  readonly freshness: Freshness;
+  /** The driver empties it. */
+  readonly outbox: Message[] = [];
+  role: Role = 'follower';
+  leader = NOBODY;
+  leadership: Leadership | null = null;
+  /** A change makes a new object. */
+  vote: Vote;
+  /** Without a working disk a node takes no rounds, gives no answers and does not vote. It still learns who leads. */
+  canStore = true;
+  /** The driver may keep a node from standing for election. */
+  mayCampaign = true;
+  private readonly options: CoreOptions;
+  private readonly granted = new Set<NodeId>();
+  private electionAtMs = 0;
+  private leaderHeardAtMs: number;
+  /** Up to here the log is known to be that of this term's leader. */
+  private verified = 0;
+  private seenNumber = 0;
+  private owesAnswer = false;
+
+  constructor(options: CoreOptions, vote: Vote, log: RaftLog, nowMs: number) {
+    this.id = options.id;
+    this.options = options;
+    this.log = log;
+    this.vote = vote.term >= log.lastTerm ? vote : { term: log.lastTerm, votedFor: NOBODY };
+    this.freshness = new Freshness(nowMs, options.random());
+    this.leaderHeardAtMs = nowMs; // a lease may rest on an answer from before the restart
+    this.resetElectionTimer(nowMs);
+    if (hasMajority(log.members, (id) => id === this.id)) this.electionAtMs = nowMs;
+  }
+
+  get term(): number {
+    return this.vote.term;
+  }
+
+  /** For a group that a split has just made: no lease rests on this node, and one node need not wait for a timeout. */
+  beginNewGroup(goesFirst: boolean, nowMs: number): void {
+    this.leaderHeardAtMs = -Infinity;
+    if (goesFirst) this.electionAtMs = Math.min(this.electionAtMs, nowMs + 2 * this.options.timing.heartbeatMs);
+  }
+
+  tick(nowMs: number): void {
+    const { leadership } = this;
+    if (!leadership) {
+      if (nowMs < this.electionAtMs) return;
+      this.stepDown(nowMs);
+      if (this.isElectable()) this.campaign('precandidate', false, nowMs);
+    } else if (leadership.isRemoved) {
+      leadership.transferTo(leadership.bestSuccessor(nowMs));
+      this.stepDown(nowMs);
+    } else if (leadership.hasLostMajority(nowMs)) this.stepDown(nowMs);
+    else leadership.tick(nowMs);
+  }
+
+  receive(message: Message, nowMs: number): void {
+    if (message.to !== this.id) return;
+    if (message.kind === 'vote') return this.onVoteRequest(message, nowMs);
+    if (message.kind === 'voted') return this.onVoteAnswer(message, nowMs);
+    if (message.term < this.term) {
+      // tells an old leader the new term
+      if (message.kind === 'append') this.answer(message.from, 0, 0, nowMs);
+      return;
+    }
+    this.observeTerm(message.term, nowMs);
+    switch (message.kind) {
+      case 'append':
+        return this.onAppend(message, nowMs);
+      case 'appended':
+        return this.leadership?.onAnswer(message, nowMs);
+      case 'timeoutNow':
+        if (this.isElectable()) this.campaign('candidate', true, nowMs);
+        return;
+      case 'transfer':
+        if (this.leadership) this.leadership.applicant = message.from;
+    }
+  }
+
+  /** A write has reached stable storage. It does not count if its rounds were dropped meanwhile. */
+  stored(last: LogPosition): void {
+    if (!this.log.has(last)) return;
+    this.log.stored = Math.max(this.log.stored, last.index);
+    if (this.leadership) this.leadership.advanceCommit();
+    else this.owesAnswer = true;
+  }
+
+  /** If it returns true, the driver replaces its snapshot and its log, and calls `installed`. */
+  needsSnapshot({ from, to, term, head }: SnapshotOffer, nowMs: number): boolean {
+    if (to !== this.id || term < this.term) return false;
+    this.observeTerm(term, nowMs);
+    this.follow(from, nowMs);
+    this.owesAnswer = true;
+    // the rounds behind it may be acknowledged, so they must stay
+    if (this.log.has(head)) this.log.commit(head.index);
+    return this.canStore && head.index > this.log.committed;
+  }
+
+  installed(head: SnapshotHead): void {
+    this.log.reset(head);
+  }
+
+  askForTransfer(): void {
+    if (this.role !== 'follower' || this.leader === NOBODY || !this.isElectable()) return;
+    this.outbox.push({ kind: 'transfer', from: this.id, to: this.leader, term: this.term });
+  }
+
+  /** Puts all that is due into the outbox. One message covers all events since the last call. */
+  flush(nowMs: number): void {
+    if (this.leadership) this.leadership.flush(nowMs);
+    else if (this.owesAnswer && this.leader !== NOBODY) {
+      const matching = Math.max(this.verified, this.log.committed);
+      this.answer(this.leader, 0, Math.min(matching, this.log.stored), nowMs);
+    }
+    this.owesAnswer = false;
+  }
+
+  stepDown(nowMs: number): void {
+    this.role = 'follower';
+    this.leader = NOBODY;
+    this.leadership = null;
+    this.resetElectionTimer(nowMs);
+  }
+
+  private resetElectionTimer(nowMs: number): void {
+    this.electionAtMs = nowMs + this.options.timing.electionMs * (1 + this.options.random());
+  }
+
+  private observeTerm(term: number, nowMs: number): void {
+    if (term > this.term) this.beginTerm(term, NOBODY, nowMs);
+  }
+
+  private beginTerm(term: number, votedFor: NodeId, nowMs: number): void {
+    this.vote = { term, votedFor };
+    this.verified = 0;
+    this.seenNumber = 0;
+    this.stepDown(nowMs);
+  }
+
+  /** A voter whose removal is not committed may have the only log that can win. */
+  private isElectable(): boolean {
+    const { log, id } = this;
+    if (!this.canStore || !this.mayCampaign) return false;
+    if (isVoter(log.members, id)) return true;
+    return log.membersIndex > log.committed && isVoter(log.membersAt(log.membersIndex - 1), id);
+  }
+
+  /** A pre-vote changes no term, so a node that cannot win disturbs nobody. */
+  private campaign(role: 'precandidate' | 'candidate', isTransfer: boolean, nowMs: number): void {
+    const term = this.term + 1;
+    const isPreVote = role === 'precandidate';
+    if (!isPreVote) this.beginTerm(term, this.id, nowMs);
+    this.role = role;
+    const { lastIndex, lastTerm, members } = this.log;
+    for (const to of votersOf(members).filter((id) => id !== this.id))
+      this.outbox.push({ kind: 'vote', from: this.id, to, term, isPreVote, isTransfer, lastIndex, lastTerm });
+    this.granted.clear();
+    this.countVote(this.id, nowMs);
+  }
+
+  private countVote(from: NodeId, nowMs: number): void {
+    this.granted.add(from);
+    if (!hasMajority(this.log.members, (id) => this.granted.has(id))) return;
+    if (this.role === 'precandidate') return this.campaign('candidate', false, nowMs);
+    this.role = 'leader';
+    this.leader = this.id;
+    this.leadership = new Leadership(this.options, this.term, this.log, this.outbox, nowMs);
+  }
+
+  private onVoteRequest(request: VoteRequest, nowMs: number): void {
+    const { from, isPreVote } = request;
+    if (!this.canStore) return;
+    if (this.backsLeader(nowMs) && !request.isTransfer) return;
+    if (!isPreVote) this.observeTerm(request.term, nowMs);
+    const isGranted = this.isFreeToVote(request) && this.isUpToDate(request);
+    if (isGranted && !isPreVote) {
+      this.vote = { term: this.term, votedFor: from };
+      this.stepDown(nowMs);
+    }
+    const term = isGranted ? request.term : this.term;
+    this.outbox.push({ kind: 'voted', from: this.id, to: from, term, isPreVote, isGranted });
+  }
+
+  /** The promise on which leases rest. */
+  private backsLeader(nowMs: number): boolean {
+    return this.role === 'leader' || nowMs - this.leaderHeardAtMs < this.options.timing.electionMs;
+  }
+
+  private isFreeToVote({ from, term, isPreVote }: VoteRequest): boolean {
+    if (isPreVote) return term > this.term;
+    return term === this.term && (this.vote.votedFor === NOBODY || this.vote.votedFor === from);
+  }
+
+  private isUpToDate({ lastIndex, lastTerm }: VoteRequest): boolean {
+    return lastTerm > this.log.lastTerm || (lastTerm === this.log.lastTerm && lastIndex >= this.log.lastIndex);
+  }
+
+  private onVoteAnswer({ from, term, isPreVote, isGranted }: VoteAnswer, nowMs: number): void {
+    if (!isGranted) return this.observeTerm(term, nowMs);
+    const isAwaited = isPreVote
+      ? this.role === 'precandidate' && term === this.term + 1
+      : this.role === 'candidate' && term === this.term;
+    if (isAwaited) this.countVote(from, nowMs);
+  }
+
+  private follow(leader: NodeId, nowMs: number): void {
+    if (this.role === 'leader') throw new Error(`Nodes ${this.id} and ${leader} both lead in term ${this.term}`);
+    this.stepDown(nowMs);
+    this.leader = leader;
+    this.leaderHeardAtMs = nowMs;
+  }
+
+  private onAppend(append: Append, nowMs: number): void {
+    const { log } = this;
+    const { from, previousIndex, rounds } = append;
+    this.follow(from, nowMs);
+    if (!this.canStore) return;
+    this.seenNumber = Math.max(this.seenNumber, append.number);
+    this.freshness.returned(append.stamp, append.committed, nowMs);
+    const fits = previousIndex <= log.committed || log.termAt(previousIndex) === append.previousTerm;
+    if (!fits) return this.answer(from, previousIndex, Math.min(previousIndex - 1, log.lastIndex), nowMs);
+    for (const round of rounds) {
+      if (round.index <= log.baseIndex || log.has(round)) continue;
+      if (round.index <= log.lastIndex) log.dropAfter(round.index - 1);
+      log.append(round);
+    }
+    this.verified = Math.max(this.verified, previousIndex + rounds.length);
+    log.commit(Math.min(append.committed, this.verified));
+    this.owesAnswer = true;
+  }
+
+  private answer(to: NodeId, rejected: number, index: number, nowMs: number): void {
+    if (!this.canStore) return;
+    const { id: from, term, seenNumber: number } = this;
+    this.outbox.push({ kind: 'appended', from, to, term, rejected, index, number, stamp: this.freshness.stamp(nowMs) });
+  }
+}

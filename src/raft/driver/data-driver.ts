@@ -1,0 +1,191 @@
+/**
+ * Keeps the data in step with the log. A follower's data lags behind the commit; a leader's runs ahead of it.
+ * The data takes one order at a time. Meanwhile the node goes on voting and storing, which needs only the log.
+ */
+import type { Leadership } from '../core/leadership.ts';
+import type { LogPosition } from '../core/raft-types.ts';
+import { childOfSplit } from '../region-layout.ts';
+import type { Done } from '../region-ports.ts';
+import type { DriverContext } from './driver-context.ts';
+import type { LogWriter } from './log-writer.ts';
+
+/** Writes that come while this many rounds wait for their commit share the next round. */
+const MAX_OPEN_ROUNDS = 2;
+/** The followers can commit without the leader's disk. This bounds the memory for what that disk still has to take. */
+const MAX_UNSTORED_BATCHES = 64;
+
+type Order = 'load' | 'apply' | 'lead' | 'pause' | 'depose' | 'save';
+
+export class DataDriver {
+  /** Memory has the committed rounds up to here. */
+  applied: number;
+  needsLoad: boolean;
+  isSaving = false;
+  /** What a leader wants of its data. */
+  wanted: 'serving' | 'paused' | 'following' = 'serving';
+  private readonly region: DriverContext;
+  private readonly writer: LogWriter;
+  private order: Order | null = null;
+  /** The data leads for this leadership, which may be over. */
+  private led: Leadership | null = null;
+  private isPaused = false;
+  private isCutAfterPause = false;
+
+  constructor(region: DriverContext, writer: LogWriter, applied: number) {
+    this.region = region;
+    this.writer = writer;
+    this.applied = applied;
+    this.needsLoad = applied === 0;
+  }
+
+  get serves(): boolean {
+    return this.led !== null && this.led === this.region.core.leadership && this.order !== 'depose';
+  }
+
+  /** Memory holds what `applied` says, and beyond that only changes whose replies are held. */
+  get isValid(): boolean {
+    return !this.needsLoad && (this.led === null || this.serves);
+  }
+
+  get isIdleFollower(): boolean {
+    return this.order === null && this.led === null;
+  }
+
+  /** Writes are paused, and all earlier ones are committed. */
+  get isDrained(): boolean {
+    return this.serves && this.isCutAfterPause && this.applied === this.region.core.log.lastIndex;
+  }
+
+  get maySave(): boolean {
+    return this.order === null && !this.isSaving && this.isValid;
+  }
+
+  get mayCut(): boolean {
+    const { log } = this.region.core;
+    if (!this.serves || this.order === 'save' || this.isCutAfterPause) return false;
+    if (log.recentBytes > MAX_UNSTORED_BATCHES * this.region.batchBytes) return false;
+    return log.lastIndex - log.committed < MAX_OPEN_ROUNDS;
+  }
+
+  /** Makes a round of the writes since the last one, if there are any. */
+  cut(): void {
+    const bytes = this.region.data.cut(this.region.core.log.lastIndex + 1);
+    if (bytes !== null) this.led!.propose('data', bytes);
+    this.isCutAfterPause = this.isPaused;
+  }
+
+  releaseReplies(): void {
+    const { log } = this.region.core;
+    if (this.led === null || this.order === 'depose' || this.applied === log.committed) return;
+    // a later leader may have committed other rounds at the indexes of these cuts
+    if (log.termAt(log.committed) !== this.led.term) return;
+    this.applied = log.committed;
+    this.region.data.committed(log.committed);
+  }
+
+  step(): void {
+    const { log, leadership } = this.region.core;
+    this.releaseReplies();
+    if (this.order !== null) return;
+    if (this.led !== null) {
+      if (!this.serves || this.wanted === 'following') this.depose();
+      else if (this.isPaused !== (this.wanted === 'paused')) this.pause(!this.isPaused);
+    } else if (this.needsLoad) {
+      if (!this.isSaving) this.load();
+    } else if (this.applied < log.committed) this.applyBatch();
+    else if (leadership && this.applied === log.lastIndex && this.wanted !== 'following') this.lead(leadership);
+  }
+
+  /** `begun` gets the position that the file shows, or null if there is none. On a leader it is not committed yet. */
+  save(path: string, begun: (position: LogPosition | null) => void, done: Done): void {
+    this.order = 'save';
+    this.isSaving = true;
+    const onBegun = (): void => {
+      const { log } = this.region.core;
+      if (this.serves) this.cut();
+      const index = this.serves ? log.lastIndex : this.applied;
+      begun(this.isValid ? { index, term: log.termAt(index) } : null);
+      this.endOrder();
+    };
+    this.region.data.save(path, onBegun, (error) => {
+      if (this.order === 'save') this.order = null;
+      this.isSaving = false;
+      done(error);
+      this.region.wake();
+    });
+  }
+
+  private endOrder(): void {
+    this.order = null;
+    this.region.wake();
+  }
+
+  private load(): void {
+    const { snapshot } = this.region.store;
+    this.order = 'load';
+    this.region.core.freshness.forget();
+    this.region.publish();
+    this.region.data.load(snapshot?.path ?? null, (error) => {
+      if (error) return this.region.fail(error);
+      this.applied = snapshot?.head.index ?? 0;
+      this.needsLoad = false;
+      this.endOrder();
+    });
+  }
+
+  private applyBatch(): void {
+    const { core, data, batchBytes, nextChild } = this.region;
+    const batch = core.log.read(this.applied + 1, core.log.committed, batchBytes);
+    // other splits have happened on this node before
+    const splitAt = batch.findIndex((round) => round.kind === 'split' && childOfSplit(round) === nextChild);
+    if (splitAt === 0) return this.split(batch[0].index);
+    const last = this.applied + (splitAt < 0 ? batch.length : splitAt);
+    const rounds = batch.filter((round) => round.kind === 'data' && round.index <= last);
+    const done: Done = (error) => {
+      if (error) return this.region.fail(error);
+      this.applied = last;
+      this.endOrder();
+    };
+    this.order = 'apply';
+    if (rounds.length > 0) data.apply(rounds, done);
+    else done(null);
+  }
+
+  private split(index: number): void {
+    const { store, core, nextChild } = this.region;
+    if (this.isSaving || !this.writer.isFree || core.log.stored < index) return;
+    if (!this.writer.attempt(() => store.fork(nextChild, index))) return;
+    this.region.splitOff(index);
+    this.applied = index;
+    this.region.wake();
+  }
+
+  private lead(leadership: Leadership): void {
+    this.order = 'lead';
+    this.region.data.lead(() => {
+      this.led = leadership;
+      this.endOrder();
+    });
+  }
+
+  private pause(isPaused: boolean): void {
+    this.order = 'pause';
+    this.isPaused = this.isCutAfterPause = false;
+    this.region.data.pauseWrites(isPaused, () => {
+      this.isPaused = isPaused;
+      this.endOrder();
+    });
+  }
+
+  private depose(): void {
+    this.order = 'depose';
+    this.region.publish();
+    this.region.data.depose((needsRebuild) => {
+      if (needsRebuild) this.region.report('memory has writes that are not committed, so the data is loaded again');
+      this.needsLoad = needsRebuild;
+      this.led = null;
+      this.isPaused = this.isCutAfterPause = false;
+      this.endOrder();
+    });
+  }
+}

@@ -1,0 +1,23 @@
+import type { RaftCore } from '../core/raft-core.ts';
+import type { ShardRange } from '../core/raft-types.ts';
+import type { RegionHost, RegionPorts } from '../region-ports.ts';
+
+/** What the parts of a driver see of their region. */
+export interface DriverContext extends RegionPorts {
+  readonly number: number;
+  readonly shards: ShardRange;
+  readonly host: RegionHost;
+  readonly core: RaftCore;
+  readonly batchBytes: number;
+  /** The region that the next split makes. */
+  readonly nextChild: number;
+  /** This region and those that split off from it have each committed a round of their own. */
+  readonly isSettled: boolean;
+  /** Asks for another turn. */
+  wake(): void;
+  publish(): void;
+  report(text: string): void;
+  fail(error: Error): void;
+  /** Gives shards to `nextChild`. `forkIndex`: the split that its folder and memory have reached, or 0 if it begins empty. */
+  splitOff(forkIndex: number): void;
+}

@@ -1,0 +1,156 @@
+/**
+ * What a leader does in several steps: it changes members, hands over, and splits. One task runs at a time.
+ * A task is a generator that yields the condition for its next step.
+ */
+import type { Leadership } from '../core/leadership.ts';
+import { hasMajority, isVoter, memberOf, votersOf, withMember, withoutMember } from '../core/members.ts';
+import { type Members, NOBODY, type NodeAddress, type NodeId } from '../core/raft-types.ts';
+import { encodeSplit } from '../region-layout.ts';
+import type { Done } from '../region-ports.ts';
+import type { DataDriver } from './data-driver.ts';
+import type { DriverContext } from './driver-context.ts';
+
+type Condition = () => boolean;
+/** Returns the reason if it refuses. */
+type Steps = Generator<Condition, string | undefined>;
+
+interface Task {
+  readonly leadership: Leadership;
+  readonly steps: Steps;
+  readonly done: Done;
+  condition: Condition;
+  waitsSinceMs: number;
+}
+
+/** How many election timeouts a step may take: few while clients wait for it. */
+const PATIENCE = 20;
+const PATIENCE_WITH_PAUSE = 2;
+
+export class LeaderTasks {
+  private readonly region: DriverContext;
+  private readonly driver: DataDriver;
+  private readonly queue: Task[] = [];
+
+  constructor(region: DriverContext, driver: DataDriver) {
+    this.region = region;
+    this.driver = driver;
+  }
+
+  get isIdle(): boolean {
+    return this.queue.length === 0;
+  }
+
+  add(id: NodeId, { host, port, raftPort }: NodeAddress, done: Done): void {
+    const change = (members: Members) => withMember(members, { id, host, port, raftPort, isVoter: isVoter(members, id) });
+    this.enqueue((leadership) => this.changeMembers(leadership, change), done);
+  }
+
+  promote(id: NodeId, done: Done): void {
+    const change = ({ nodes }: Members) => ({
+      nodes: nodes.map((node) => (node.id === id ? { ...node, isVoter: true } : node)),
+    });
+    this.enqueue((leadership) => this.changeMembers(leadership, change), done);
+  }
+
+  remove(id: NodeId, done: Done): void {
+    this.enqueue((leadership) => this.removeMember(leadership, id), done);
+  }
+
+  handOver(to: NodeId, done: Done): void {
+    this.enqueue((leadership) => this.transfer(leadership, to), done);
+  }
+
+  split(done: Done): void {
+    this.enqueue((leadership) => this.proposeSplit(leadership), done);
+  }
+
+  step(nowMs: number): void {
+    while (this.queue.length > 0) {
+      const task = this.queue[0];
+      const outcome = this.advance(task, nowMs);
+      if (outcome === 'waits') return;
+      this.queue.shift();
+      this.driver.wanted = 'serving';
+      this.region.publish();
+      task.done(outcome);
+    }
+  }
+
+  private enqueue(begin: (leadership: Leadership) => Steps, done: Done): void {
+    const { leadership } = this.region.core;
+    if (!leadership) return done(new Error('this node is not the leader'));
+    const condition = () => this.leads(leadership);
+    this.queue.push({ leadership, steps: begin(leadership), done, condition, waitsSinceMs: 0 });
+    this.region.wake();
+  }
+
+  private advance(task: Task, nowMs: number): Error | null | 'waits' {
+    while (task.condition()) {
+      const next = task.steps.next();
+      if (next.done) return next.value === undefined ? null : new Error(next.value);
+      task.condition = next.value;
+      task.waitsSinceMs = nowMs;
+    }
+    if (!this.leads(task.leadership)) return new Error('the leader has changed');
+    const patience = this.driver.wanted === 'serving' ? PATIENCE : PATIENCE_WITH_PAUSE;
+    const isLate = nowMs - task.waitsSinceMs > patience * this.region.host.timing.electionMs;
+    return isLate ? new Error('the other nodes did not answer in time') : 'waits';
+  }
+
+  private leads(leadership: Leadership): boolean {
+    return this.region.core.leadership === leadership;
+  }
+
+  /** After a split the members stay until the new region stands: it needs them, and they learn of it only from this log. */
+  private mayReshape(leadership: Leadership): Condition {
+    return () => this.leads(leadership) && leadership.mayChangeMembers && this.driver.serves && this.region.isSettled;
+  }
+
+  /** Pauses writes. Once the earlier ones are committed, the leader can go without leaving a write in doubt. */
+  private drain(leadership: Leadership): Condition {
+    this.driver.wanted = 'paused';
+    return () => this.leads(leadership) && this.driver.isDrained;
+  }
+
+  private *changeMembers(leadership: Leadership, change: (members: Members) => Members): Steps {
+    const { core, host } = this.region;
+    yield this.mayReshape(leadership);
+    const members = change(core.log.members);
+    if (JSON.stringify(members) === JSON.stringify(core.log.members)) return;
+    const index = leadership.changeMembers(members, host.nowMs());
+    yield () => core.log.committed >= index && core.log.termAt(index) === leadership.term;
+  }
+
+  private *removeMember(leadership: Leadership, id: NodeId): Steps {
+    const { core, host } = this.region;
+    yield this.mayReshape(leadership);
+    if (!memberOf(core.log.members, id)) return 'the node is not a member';
+    const rest = withoutMember(core.log.members, id);
+    if (votersOf(rest).length === 0) return 'the last voter cannot be removed';
+    if (!hasMajority(rest, (voter) => leadership.isReachable(voter, host.nowMs())))
+      return 'too few of the remaining voters are reachable';
+    if (id === core.id) yield this.drain(leadership);
+    yield* this.changeMembers(leadership, () => rest);
+    if (id === core.id) yield () => !this.leads(leadership);
+  }
+
+  private *transfer(leadership: Leadership, wanted: NodeId): Steps {
+    const { core, host } = this.region;
+    if (wanted === core.id) return;
+    const successor = () => (wanted === NOBODY ? leadership.bestSuccessor(host.nowMs()) : wanted);
+    if (!isVoter(core.log.members, successor()) || !leadership.isReachable(successor(), host.nowMs()))
+      return 'no reachable voter can take over';
+    yield this.drain(leadership);
+    yield () => this.leads(leadership) && leadership.transferTo(successor());
+    yield () => !this.leads(leadership);
+  }
+
+  /** The data stops leading first: once the round is out, the new region can elect another leader for its shards. */
+  private *proposeSplit(leadership: Leadership): Steps {
+    yield this.mayReshape(leadership);
+    yield this.drain(leadership);
+    this.driver.wanted = 'following';
+    yield () => this.leads(leadership) && this.driver.isIdleFollower;
+    leadership.propose('split', encodeSplit(this.region.nextChild));
+  }
+}

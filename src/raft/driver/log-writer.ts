@@ -1,0 +1,114 @@
+/** Brings the vote and the log to the store, and knows the state of the disk. One write takes all rounds that came during the one before. */
+import { sizeOfRound } from '../core/raft-log.ts';
+import type { Round } from '../core/raft-types.ts';
+import { childOfSplit } from '../region-layout.ts';
+import type { DiskState } from '../region-ports.ts';
+import type { DriverContext } from './driver-context.ts';
+
+const BATCHES_PER_WRITE = 16;
+
+export class LogWriter {
+  disk: DiskState = 'ok';
+  isWriting = false;
+  /** The size of the rounds behind the snapshot at the start, and of all that were stored since. */
+  storedBytes = 0;
+  /** The index of the split that made this region, if it was among those rounds. */
+  splitIndex = Infinity;
+  private readonly region: DriverContext;
+  private retryAtMs = -Infinity;
+
+  constructor(region: DriverContext) {
+    this.region = region;
+  }
+
+  /** Others may change the store now. */
+  get isFree(): boolean {
+    return !this.isWriting && this.disk === 'ok';
+  }
+
+  count(round: Round): void {
+    this.storedBytes += sizeOfRound(round);
+    if (round.kind === 'split' && childOfSplit(round) === this.region.number) this.splitIndex = round.index;
+  }
+
+  /** Returns whether the core's vote is on stable storage. */
+  saveVote(): boolean {
+    const { store, core } = this.region;
+    if (store.vote.term === core.vote.term && store.vote.votedFor === core.vote.votedFor) return true;
+    return this.mayTry() && this.attempt(() => store.saveVote(core.vote));
+  }
+
+  step(): void {
+    const { store, core, batchBytes } = this.region;
+    const { log } = core;
+    if (this.isWriting || !this.mayTry()) return;
+    if (this.disk === 'full' && !this.compact(0)) return;
+    if (!this.saveVote()) return;
+    if (store.lastIndex > log.stored && !this.attempt(() => store.dropAfter(log.stored))) return;
+    if (log.stored < log.lastIndex) this.write(log.read(log.stored + 1, log.lastIndex, BATCHES_PER_WRITE * batchBytes));
+    else this.recover();
+  }
+
+  /** Drops rounds that the snapshot covers. */
+  compact(keepBytes: number): boolean {
+    const { store, core } = this.region;
+    const { snapshot } = store;
+    const isDone = snapshot === null || this.attempt(() => store.compact(snapshot.head.index, keepBytes));
+    core.log.compact(store.firstIndex - 1);
+    return isDone;
+  }
+
+  /** Returns whether a change of the store has worked. */
+  attempt(change: () => void): boolean {
+    try {
+      change();
+      return true;
+    } catch (error) {
+      this.onError(error as Error);
+      return false;
+    }
+  }
+
+  /** Rule "a failed fsync is final". */
+  giveUp(reason: string): void {
+    this.setDisk('failed', `the disk has failed (${reason}). This node takes no part until it is restarted`);
+  }
+
+  private mayTry(): boolean {
+    return this.disk === 'ok' || (this.disk === 'full' && this.region.host.nowMs() >= this.retryAtMs);
+  }
+
+  private write(rounds: readonly Round[]): void {
+    let isInline = true;
+    this.isWriting = true;
+    this.region.store.append(rounds, (error) => {
+      const { core } = this.region;
+      this.isWriting = false;
+      if (error) return this.onError(error);
+      for (const round of rounds) this.count(round);
+      this.recover();
+      core.stored(rounds[rounds.length - 1]);
+      if (!isInline || core.log.stored < core.log.lastIndex) this.region.wake();
+    });
+    isInline = false;
+  }
+
+  private onError(error: NodeJS.ErrnoException): void {
+    if (error.code !== 'ENOSPC' && error.code !== 'EDQUOT') return this.giveUp(error.message);
+    const { host } = this.region;
+    this.retryAtMs = host.nowMs() + host.timing.electionMs;
+    this.setDisk('full', 'the disk is full. This node takes no part until there is space');
+  }
+
+  private recover(): void {
+    this.setDisk('ok', 'the disk takes writes again');
+  }
+
+  private setDisk(disk: DiskState, text: string): void {
+    if (this.disk === disk || this.disk === 'failed') return;
+    this.disk = disk;
+    this.region.core.canStore = disk === 'ok';
+    this.region.report(text);
+    this.region.wake();
+  }
+}

@@ -1,0 +1,60 @@
+/** Confirms the tickets of reads. One confirmation of each kind is on its way; reads that come meanwhile share the next one. */
+import type { Leadership } from '../core/leadership.ts';
+import { NO_BYTES } from '../core/raft-log.ts';
+import type { DriverContext } from './driver-context.ts';
+
+class Tickets {
+  confirmed = 0;
+  private asked = 0;
+  /** The broadcast or round that confirms `asked`; Infinity if none is on its way. */
+  goal = Infinity;
+
+  needsConfirmation(ticket: number): boolean {
+    return this.goal === Infinity && ticket !== this.confirmed;
+  }
+
+  ask(ticket: number, goal: number): void {
+    this.asked = ticket;
+    this.goal = goal;
+  }
+
+  /** Returns whether tickets were confirmed. */
+  reach(reached: number): boolean {
+    if (reached < this.goal) return false;
+    this.confirmed = this.asked;
+    this.goal = Infinity;
+    return true;
+  }
+}
+
+export class ReadConfirmations {
+  readonly byIndex = new Tickets();
+  readonly byLog = new Tickets();
+  private readonly region: DriverContext;
+  private term = 0;
+
+  constructor(region: DriverContext) {
+    this.region = region;
+  }
+
+  /** Returns whether tickets were confirmed. */
+  collect(leadership: Leadership): boolean {
+    if (this.term !== leadership.term) this.byIndex.goal = this.byLog.goal = Infinity;
+    this.term = leadership.term;
+    const hasIndexReads = this.byIndex.reach(leadership.confirmed);
+    return this.byLog.reach(this.region.core.log.committed) || hasIndexReads;
+  }
+
+  askMajority(leadership: Leadership): void {
+    const ticket = this.region.data.indexReadTicket();
+    if (this.byIndex.needsConfirmation(ticket)) this.byIndex.ask(ticket, leadership.confirmReads());
+  }
+
+  /** The round at `unsentIndex` has not left this node. If no writes have made it, a no-op does. */
+  askForRound(leadership: Leadership, unsentIndex: number): void {
+    const ticket = this.region.data.logReadTicket();
+    if (!this.byLog.needsConfirmation(ticket)) return;
+    if (this.region.core.log.lastIndex < unsentIndex) leadership.propose('noop', NO_BYTES);
+    this.byLog.ask(ticket, unsentIndex);
+  }
+}

@@ -1,0 +1,35 @@
+import { RaftLog } from '../core/raft-log.ts';
+import type { LogPosition, Round, SnapshotHead } from '../core/raft-types.ts';
+import type { RegionStore } from '../region-ports.ts';
+
+const READ_BYTES = 1 << 20;
+
+/** Reads the stored log once, and shows `visit` each round behind the snapshot. */
+export function restoreLog(store: RegionStore, visit: (round: Round) => void): RaftLog {
+  const log = new RaftLog(store);
+  const head = store.snapshot?.head;
+  const snapshotIndex = head?.index ?? 0;
+  if (store.firstIndex > snapshotIndex + 1)
+    throw new Error(`The Raft log lacks the rounds ${snapshotIndex + 1} to ${store.firstIndex - 1}`);
+  if (head) {
+    // a crash has interrupted the installation of the snapshot
+    if (!continues(store, head)) store.resetLog(head.index);
+    log.reset(head, store.firstIndex > head.index ? head : positionAt(store, store.firstIndex));
+  }
+  while (log.lastIndex < store.lastIndex) {
+    for (const round of store.read(log.lastIndex + 1, store.lastIndex, READ_BYTES)) {
+      log.restore(round);
+      if (round.index > snapshotIndex) visit(round);
+    }
+  }
+  return log;
+}
+
+function continues(store: RegionStore, head: SnapshotHead): boolean {
+  if (store.firstIndex === head.index + 1) return true;
+  return store.lastIndex >= head.index && positionAt(store, head.index).term === head.term;
+}
+
+function positionAt(store: RegionStore, index: number): LogPosition {
+  return store.read(index, index, 1)[0];
+}

@@ -1,0 +1,78 @@
+/** Tells the data, the peers and the server's log how a region stands. */
+import { NO_MEMBERS } from '../core/members.ts';
+import { NOBODY } from '../core/raft-types.ts';
+import type { RegionStatus } from '../region-ports.ts';
+import type { DataDriver } from './data-driver.ts';
+import type { DriverContext } from './driver-context.ts';
+import type { LogWriter } from './log-writer.ts';
+import type { ReadConfirmations } from './read-confirmations.ts';
+
+export class StatusPublisher {
+  readonly status: RegionStatus = {
+    role: 'follower',
+    term: 0,
+    leader: NOBODY,
+    members: NO_MEMBERS,
+    serves: false,
+    lastIndex: 0,
+    stored: 0,
+    committed: 0,
+    applied: 0,
+    snapshotIndex: 0,
+    indexReadsConfirmed: 0,
+    logReadsConfirmed: 0,
+    leaseUntilMs: -Infinity,
+    freshAtMs: -Infinity,
+    disk: 'ok',
+  };
+  private readonly region: DriverContext;
+  private readonly writer: LogWriter;
+  private readonly driver: DataDriver;
+  private readonly reads: ReadConfirmations;
+
+  constructor(region: DriverContext, writer: LogWriter, driver: DataDriver, reads: ReadConfirmations) {
+    this.region = region;
+    this.writer = writer;
+    this.driver = driver;
+    this.reads = reads;
+  }
+
+  publish(): void {
+    const { status, driver } = this;
+    const { core, store, data } = this.region;
+    const { log } = core;
+    const serving = driver.serves ? core.leadership : null;
+    if (status.leader !== core.leader) this.announceLeader();
+    if (status.members !== log.members) this.announceMembers();
+    status.role = core.role;
+    status.term = core.term;
+    status.serves = serving !== null;
+    status.lastIndex = log.lastIndex;
+    status.stored = log.stored;
+    status.committed = log.committed;
+    status.applied = driver.isValid ? driver.applied : 0;
+    status.snapshotIndex = store.snapshot?.head.index ?? 0;
+    status.indexReadsConfirmed = this.reads.byIndex.confirmed;
+    status.logReadsConfirmed = this.reads.byLog.confirmed;
+    status.leaseUntilMs = serving ? serving.leaseUntilMs : -Infinity;
+    if (serving) status.freshAtMs = serving.confirmedAtMs;
+    else status.freshAtMs = driver.isValid ? core.freshness.at(driver.applied) : -Infinity;
+    status.disk = this.writer.disk;
+    data.publish(status);
+  }
+
+  private announceLeader(): void {
+    const { leader, id, term } = this.region.core;
+    this.status.leader = leader;
+    if (leader === NOBODY) this.region.report('no leader is known');
+    else this.region.report(`${leader === id ? 'this node' : `node ${leader}`} leads in term ${term}`);
+  }
+
+  private announceMembers(): void {
+    const { members } = this.region.core.log;
+    this.status.members = members;
+    this.region.peers.setMembers(members);
+    const names = members.nodes.map((node) => `${node.id} at ${node.host}:${node.port}${node.isVoter ? '' : ' (learner)'}`);
+    this.region.report(`the members are ${names.join(', ')}`);
+  }
+}

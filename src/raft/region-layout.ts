@@ -1,0 +1,42 @@
+/** Which shards a region has. Region 0 begins with all; 1 takes its upper half; 2 and 3 take the upper halves of 0 and 1; and so on. */
+import type { Round, ShardRange } from './core/raft-types.ts';
+
+/** The region from which `region`, which is not 0, splits off. */
+export function parentOfRegion(region: number): number {
+  return region - 2 ** (31 - Math.clz32(region));
+}
+
+/** The bits of the number, from the lowest, choose the lower or the upper half. */
+export function firstShardOf(region: number, shardCount: number): number {
+  let share = 0;
+  for (let bits = region, half = 0.5; bits > 0; bits >>= 1, half /= 2) share += (bits & 1) * half;
+  return Math.floor(share * shardCount);
+}
+
+/** With more regions than this, one could have no shard. */
+export function maxRegions(shardCount: number): number {
+  return 2 ** (31 - Math.clz32(shardCount));
+}
+
+/** A region ends where the next of the `existing` ones begins. */
+export function shardsOfRegion(region: number, existing: readonly number[], shardCount: number): ShardRange {
+  const first = firstShardOf(region, shardCount);
+  const later = existing.map((other) => firstShardOf(other, shardCount)).filter((shard) => shard > first);
+  return { first, end: Math.min(shardCount, ...later) };
+}
+
+/** The region that the next split of `region` makes, or Infinity if it cannot split. */
+export function nextChildOf(region: number, shards: ShardRange, shardCount: number): number {
+  for (let step = 2 ** (32 - Math.clz32(region)); step < maxRegions(shardCount); step *= 2)
+    if (firstShardOf(region + step, shardCount) < shards.end) return region + step;
+  return Infinity;
+}
+
+/** A round of the kind `split` holds the number of the new region. */
+export function encodeSplit(child: number): Uint8Array {
+  return Uint8Array.of(child & 0xff, child >> 8);
+}
+
+export function childOfSplit(round: Round): number {
+  return round.bytes[0] | (round.bytes[1] << 8);
+}

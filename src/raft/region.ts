@@ -1,0 +1,287 @@
+/** The driver of one region: it joins the core to store, peers and data. Events only change the core; a turn then does all that follows. */
+import type { FollowerProgress } from './core/follower-progress.ts';
+import type { Leadership } from './core/leadership.ts';
+import { isVoter } from './core/members.ts';
+import { RaftCore } from './core/raft-core.ts';
+import {
+  type Message,
+  NOBODY,
+  type NodeAddress,
+  type NodeId,
+  type ShardRange,
+  type SnapshotOffer,
+} from './core/raft-types.ts';
+import { DataDriver } from './driver/data-driver.ts';
+import type { DriverContext } from './driver/driver-context.ts';
+import { LeaderTasks } from './driver/leader-tasks.ts';
+import { LogWriter } from './driver/log-writer.ts';
+import { ReadConfirmations } from './driver/read-confirmations.ts';
+import { RegionSnapshots } from './driver/region-snapshots.ts';
+import { restoreLog } from './driver/restore-log.ts';
+import { StatusPublisher } from './driver/status-publisher.ts';
+import { firstShardOf, nextChildOf } from './region-layout.ts';
+import type { Done, Peers, RegionData, RegionHost, RegionStatus, RegionStore } from './region-ports.ts';
+
+const BATCH_BYTES = 1 << 20;
+/** Memory keeps this many batches of stored rounds for followers and data that lag. */
+const CACHED_BATCHES = 4;
+const TAKE_OVER_ELECTIONS = 10;
+
+/** The other regions of the node. */
+export interface RegionFamily {
+  add(region: Region): void;
+  childrenOf(region: number): Region[];
+}
+
+export class Region implements DriverContext {
+  readonly number: number;
+  readonly host: RegionHost;
+  readonly store: RegionStore;
+  readonly peers: Peers;
+  readonly data: RegionData;
+  readonly core: RaftCore;
+  readonly batchBytes: number;
+  shards: ShardRange;
+  nextChild: number;
+  private readonly family: RegionFamily;
+  private readonly writer: LogWriter;
+  private readonly driver: DataDriver;
+  private readonly reads: ReadConfirmations;
+  private readonly snapshots: RegionSnapshots;
+  private readonly tasks: LeaderTasks;
+  private readonly publisher: StatusPublisher;
+  private readonly takeOvers: { untilMs: number; done: Done }[] = [];
+  private askAtMs = -Infinity;
+  private isTurnDue = false;
+  private isStopped = false;
+
+  /** `forkIndex`: the split up to which memory has the region's data already, or 0. */
+  constructor(host: RegionHost, family: RegionFamily, number: number, shards: ShardRange, forkIndex: number) {
+    this.host = host;
+    this.family = family;
+    this.number = number;
+    this.shards = shards;
+    this.nextChild = nextChildOf(number, shards, host.shardCount);
+    this.batchBytes = host.limits.batchBytes ?? BATCH_BYTES;
+    ({ store: this.store, peers: this.peers, data: this.data } = host.open(number, shards));
+    this.writer = new LogWriter(this);
+    const log = restoreLog(this.store, (round) => this.writer.count(round));
+    log.commit(forkIndex);
+    const options = { id: host.id, timing: host.timing, messageBytes: this.batchBytes, random: () => host.random() };
+    this.core = new RaftCore(options, this.store.vote, log, host.nowMs());
+    this.driver = new DataDriver(this, this.writer, forkIndex);
+    this.reads = new ReadConfirmations(this);
+    this.snapshots = new RegionSnapshots(this, this.writer, this.driver);
+    this.tasks = new LeaderTasks(this, this.driver);
+    this.publisher = new StatusPublisher(this, this.writer, this.driver, this.reads);
+  }
+
+  get status(): Readonly<RegionStatus> {
+    return this.publisher.status;
+  }
+
+  /** It leads, and could begin a change of members or a split at once. */
+  get isReadyForTask(): boolean {
+    return this.driver.serves && this.tasks.isIdle && this.isSettled;
+  }
+
+  /** Up to then a majority may have the new region's data only in this region's files, so no snapshot may replace them. */
+  get isSettled(): boolean {
+    if (this.driver.applied <= this.birthIndex) return false;
+    return this.family.childrenOf(this.number).every((child) => child.core.log.committed > child.birthIndex);
+  }
+
+  /** The log up to here is inherited. Infinity while this node lacks a part of that. */
+  private get birthIndex(): number {
+    const hasOwnSnapshot = this.store.snapshot?.head.shards.first === this.shards.first;
+    return this.number === 0 || hasOwnSnapshot ? 0 : this.writer.splitIndex;
+  }
+
+  /** Empty unless this node leads. */
+  followers(): readonly Readonly<FollowerProgress>[] {
+    return this.core.leadership?.followers ?? [];
+  }
+
+  receive(message: Message): void {
+    try {
+      this.core.receive(message, this.host.nowMs());
+    } catch (error) {
+      this.fail(error as Error);
+    }
+    this.wake();
+  }
+
+  /** Takes over the file at `path`. */
+  receiveSnapshot(offer: SnapshotOffer, path: string): void {
+    this.snapshots.receive(offer, path);
+    this.wake();
+  }
+
+  tick(): void {
+    const nowMs = this.host.nowMs();
+    // inherited rounds name members that never were a majority of this region
+    this.core.mayCampaign = this.birthIndex !== Infinity;
+    this.core.tick(nowMs);
+    if (this.core.leadership && this.tasks.isIdle) this.findTask(this.core.leadership, nowMs);
+    if (this.takeOvers.length > 0) this.pursueTakeOver(nowMs);
+    this.wake();
+  }
+
+  /** Leader: adds a learner, which votes once it has caught up, or changes the address of a member. */
+  addMember(id: NodeId, address: NodeAddress, done: Done): void {
+    this.tasks.add(id, address, done);
+  }
+
+  removeMember(id: NodeId, done: Done): void {
+    this.tasks.remove(id, done);
+  }
+
+  /** Leader: lets `to` lead, or with NOBODY the voter that has most of the log. */
+  handOver(to: NodeId, done: Done): void {
+    this.tasks.handOver(to, done);
+  }
+
+  split(done: Done): void {
+    if (this.nextChild === Infinity) done(new Error('the region has too few shards'));
+    else this.tasks.split(done);
+  }
+
+  /** Follower: asks the leader to hand over, and waits until this node serves. */
+  takeOver(done: Done): void {
+    if (!isVoter(this.core.log.members, this.host.id)) return done(new Error('this node is not a voter'));
+    const nowMs = this.host.nowMs();
+    this.takeOvers.push({ untilMs: nowMs + TAKE_OVER_ELECTIONS * this.host.timing.electionMs, done });
+    this.askAtMs = nowMs;
+  }
+
+  saveSnapshot(done: Done): void {
+    this.snapshots.request(done);
+    this.wake();
+  }
+
+  wake(): void {
+    if (this.isTurnDue) return;
+    this.isTurnDue = true;
+    this.host.defer(this.runTurn);
+  }
+
+  /** From now on it writes and sends nothing. */
+  stop(): void {
+    this.isStopped = true;
+  }
+
+  publish(): void {
+    this.publisher.publish();
+  }
+
+  report(text: string): void {
+    this.host.log(`Raft region ${this.number}: ${text}`);
+  }
+
+  fail(error: Error): void {
+    this.stop();
+    this.host.fatal(error);
+  }
+
+  splitOff(forkIndex: number): void {
+    const { host, nextChild: number } = this;
+    const given = { first: firstShardOf(number, host.shardCount), end: this.shards.end };
+    this.shards = { first: this.shards.first, end: given.first };
+    this.nextChild = nextChildOf(this.number, this.shards, host.shardCount);
+    this.data.narrow(this.shards);
+    const child = new Region(host, this.family, number, given, forkIndex);
+    child.core.beginNewGroup(this.core.role === 'leader', host.nowMs());
+    this.report(`gave the shards ${given.first} to ${given.end - 1} to region ${number}`);
+    this.family.add(child);
+  }
+
+  private readonly runTurn = (): void => {
+    this.isTurnDue = false;
+    try {
+      if (!this.isStopped) this.turn(this.host.nowMs());
+    } catch (error) {
+      this.fail(error as Error);
+    }
+  };
+
+  /** A leader sends before it syncs, so all disks work at once. A follower syncs first, so a fast disk needs only one answer. */
+  private turn(nowMs: number): void {
+    const { core, driver } = this;
+    driver.releaseReplies();
+    if (driver.serves) this.serve(core.leadership!);
+    this.tasks.step(nowMs);
+    this.snapshots.step(nowMs);
+    if (core.leadership) this.transmit(nowMs);
+    // a split needs the store between two writes
+    driver.step();
+    const { committed } = core.log;
+    this.writer.step();
+    driver.releaseReplies();
+    const hasConfirmed = driver.serves && this.reads.collect(core.leadership!);
+    if (hasConfirmed || core.log.committed > committed) this.wake();
+    this.transmit(nowMs);
+    this.releaseRounds();
+  }
+
+  private serve(leadership: Leadership): void {
+    this.reads.collect(leadership);
+    this.reads.askMajority(leadership);
+    if (!this.driver.mayCut) return;
+    const nextIndex = this.core.log.lastIndex + 1;
+    this.driver.cut();
+    this.reads.askForRound(leadership, nextIndex);
+  }
+
+  /** The workers see the end of a lease, and the disk has the vote, before another node can act on them. */
+  private transmit(nowMs: number): void {
+    const { outbox } = this.core;
+    this.core.flush(nowMs);
+    this.publish();
+    if (outbox.length === 0) return;
+    const messages = outbox.splice(0);
+    if (this.writer.saveVote()) for (const message of messages) this.peers.send(message);
+  }
+
+  private releaseRounds(): void {
+    const { log, leadership } = this.core;
+    let used = this.driver.applied;
+    if (leadership) for (const follower of leadership.followers) used = Math.min(used, follower.next - 1);
+    log.release(used, CACHED_BATCHES * this.batchBytes);
+  }
+
+  private findTask(leadership: Leadership, nowMs: number): void {
+    const { applicant } = leadership;
+    const learner = leadership.caughtUpLearner(nowMs);
+    leadership.applicant = NOBODY;
+    if (this.writer.disk !== 'ok' && leadership.bestSuccessor(nowMs) !== NOBODY) {
+      this.handOver(NOBODY, () => {
+        if (this.core.leadership === leadership) this.core.stepDown(this.host.nowMs());
+      });
+    } else if (applicant !== NOBODY) this.handOver(applicant, this.reportFailure(`hand over to node ${applicant}`));
+    else if (learner !== NOBODY && this.isReadyForTask)
+      this.tasks.promote(learner, this.reportFailure(`make node ${learner} a voter`));
+  }
+
+  /** For a task that nobody waits for. */
+  reportFailure(action: string): Done {
+    return (error) => {
+      if (error) this.report(`could not ${action}: ${error.message}`);
+    };
+  }
+
+  /** Memory has all that was committed a moment ago. */
+  isFresh(nowMs: number): boolean {
+    const { electionMs, heartbeatMs } = this.host.timing;
+    return nowMs - this.status.freshAtMs < electionMs + 3 * heartbeatMs;
+  }
+
+  /** It asks only with fresh data, because clients wait while a new leader catches up. */
+  private pursueTakeOver(nowMs: number): void {
+    if (this.status.serves) for (const { done } of this.takeOvers.splice(0)) done(null);
+    else if (nowMs > this.takeOvers[0].untilMs) this.takeOvers.shift()!.done(new Error('the leader did not hand over'));
+    else if (nowMs >= this.askAtMs && this.isFresh(nowMs)) {
+      this.askAtMs = nowMs + 3 * this.host.timing.electionMs;
+      this.core.askForTransfer();
+    }
+  }
+}

@@ -1,0 +1,121 @@
+/** All regions of a node. Region 0 sets the members and the places of the leaders; the others follow it. */
+import { memberOf, votersOf } from './core/members.ts';
+import { type Member, NOBODY, type NodeId } from './core/raft-types.ts';
+import { Region, type RegionFamily } from './region.ts';
+import { parentOfRegion, shardsOfRegion } from './region-layout.ts';
+import type { RegionHost } from './region-ports.ts';
+
+/** A split or a hand-over pauses writes, so one that fails is repeated only after this many election timeouts. */
+const RETRY_ELECTIONS = 4;
+
+export class Regions implements RegionFamily {
+  /** In the order of their numbers. On a node that lags, some may be missing. */
+  all: readonly Region[] = [];
+  private readonly host: RegionHost;
+  private readonly byNumber: (Region | undefined)[] = [];
+  /** By region: no new attempt in this term before this time. */
+  private readonly delays = new Map<Region, { term: number; untilMs: number }>();
+  private isRetiring = false;
+
+  constructor(host: RegionHost) {
+    this.host = host;
+  }
+
+  /** `numbers`: the regions that have a folder; [0] on a new node. */
+  start(numbers: readonly number[]): void {
+    for (const number of numbers.toSorted((a, b) => a - b))
+      this.add(new Region(this.host, this, number, shardsOfRegion(number, numbers, this.host.shardCount), 0));
+  }
+
+  get(number: number): Region | undefined {
+    return this.byNumber[number];
+  }
+
+  add(region: Region): void {
+    this.byNumber[region.number] = region;
+    this.all = this.byNumber.filter((one) => one !== undefined);
+    region.tick();
+  }
+
+  childrenOf(parent: number): Region[] {
+    return this.all.filter(({ number }) => number > 0 && parentOfRegion(number) === parent);
+  }
+
+  /** Several times per heartbeat. */
+  tick(): void {
+    const nowMs = this.host.nowMs();
+    for (const region of this.all) {
+      region.tick();
+      const delay = this.delays.get(region);
+      const isDelayed = delay?.term === region.core.term && nowMs < delay.untilMs;
+      if (!this.isRetiring && !isDelayed) this.arrange(region, nowMs);
+    }
+  }
+
+  /** There are new writes, or reads that wait. */
+  wake(): void {
+    for (const region of this.all) region.wake();
+  }
+
+  /** Before a shutdown: hands over the regions that this node leads, as far as others can take them. */
+  retire(done: () => void): void {
+    this.isRetiring = true;
+    let open = this.all.length;
+    for (const region of this.all) {
+      region.handOver(NOBODY, () => {
+        if (--open === 0) done();
+      });
+    }
+  }
+
+  stop(): void {
+    for (const region of this.all) region.stop();
+  }
+
+  private arrange(region: Region, nowMs: number): void {
+    const first = this.all[0];
+    if (region.nextChild < this.host.wantedRegions() && region.isReadyForTask) {
+      region.split(this.delayOnFailure(region, 'split'));
+    } else if (region !== first && first.isFresh(nowMs)) {
+      if (region.isReadyForTask) this.copyMembers(region);
+      else if (region.core.role === 'follower' && region.isFresh(nowMs) && this.wantedLeader(region) === this.host.id) {
+        region.core.askForTransfer();
+        this.delay(region);
+      }
+    }
+  }
+
+  private wantedLeader(region: Region): NodeId {
+    const { leader, members } = this.all[0].status;
+    if (leader === NOBODY || this.host.gathersLeaders()) return leader;
+    const voters = votersOf(members);
+    return voters[(voters.indexOf(leader) + region.number) % voters.length];
+  }
+
+  /** Makes one step towards the committed members of region 0. Each region promotes its learners itself. */
+  private copyMembers(region: Region): void {
+    const { log } = this.all[0].core;
+    if (log.membersIndex > log.committed) return;
+    const present = region.core.log.members;
+    const missing = log.members.nodes.find((node) => !hasAddress(memberOf(present, node.id), node));
+    const surplus = present.nodes.find((node) => !memberOf(log.members, node.id));
+    if (missing) region.addMember(missing.id, missing, this.delayOnFailure(region, `add node ${missing.id}`));
+    else if (surplus) region.removeMember(surplus.id, this.delayOnFailure(region, `remove node ${surplus.id}`));
+  }
+
+  private delayOnFailure(region: Region, action: string): (error: Error | null) => void {
+    return (error) => {
+      region.reportFailure(action)(error);
+      if (error) this.delay(region);
+    };
+  }
+
+  private delay(region: Region): void {
+    const untilMs = this.host.nowMs() + RETRY_ELECTIONS * this.host.timing.electionMs;
+    this.delays.set(region, { term: region.core.term, untilMs });
+  }
+}
+
+function hasAddress(member: Member | undefined, { host, port, raftPort }: Member): boolean {
+  return member?.host === host && member.port === port && member.raftPort === raftPort;
+}
