@@ -1,5 +1,5 @@
 /** Settings for Raft. RAFT.md is the guide. */
-import { integer, LONG_MAX, size, text, yesNo } from './setting.ts';
+import { choice, integer, LONG_MAX, size, text, yesNo } from './setting.ts';
 
 const AT_START = { atStart: true, implemented: true };
 const ANY_TIME = { implemented: true };
@@ -40,4 +40,5 @@ export const RAFT_SETTINGS = [
     ANY_TIME,
   ),
   size('raft-log-keep', '64mb', 0, LONG_MAX, 'Log that stays before a snapshot, for members that are behind.', ANY_TIME),
+  choice('raft-reads', ['log', 'index', 'lease'], 'index', 'How the leader confirms reads, unless CLIENT CONSISTENCY says otherwise.', ANY_TIME),
 ] as const;

@@ -152,7 +152,7 @@ export class CommandContext {
     this.modified = parts.modified ?? new ModifiedKeys();
     this.keyChanges = parts.keyChanges ?? new KeyChanges(parts.spaces.length);
     this.ks = parts.spaces[0];
-    this.admitted = new Uint8Array(parts.spaces.length);
+    this.admitted = new Uint8Array(parts.spaces.length).fill(1);
     this.held = new Int32Array(parts.spaces.length);
   }
 
@@ -308,10 +308,14 @@ export class CommandContext {
     return this.shardOfSlot[slotOf(bytes, start, end)];
   }
 
+  /** Raft has divided the shards. */
+  get hasRegions(): boolean {
+    return this.raft !== null && this.raft.count > 1;
+  }
+
   /** May the running command use this shard? Not if it belongs to another region. */
   mayUse(shard: number): boolean {
-    const { raft } = this;
-    return raft === null || raft.count === 1 || this.admitted[raft.regionOfShard[shard]] !== 0;
+    return !this.hasRegions || this.admitted[this.raft!.regionOfShard[shard]] !== 0;
   }
 
   /** May this node change a latched shard by its own decision? With Raft only the leader may. */

@@ -18,6 +18,7 @@ const expiredFields: number[] = [];
  */
 export function removeExpiredKey(ctx: CommandContext, ks: Keyspace, db: number, h: number): boolean {
   if (!ctx.writes && ctx.process !== null && (ctx.process[PROCESS.state] & KEEPING_BITS) !== 0) return false;
+  if (!ctx.leads(ks.shard)) return false;
   // commands that write have waited for the journal at the gate, and need the key removed
   if (!ctx.writes && ctx.records.isBehind(ks.shard, ctx.nowMs)) return false;
   ks.key(h);
@@ -39,6 +40,7 @@ export function removeExpiredKey(ctx: CommandContext, ks: Keyspace, db: number, 
  */
 export function removeExpiredFields(ctx: CommandContext, ks: Keyspace, db: number, most: number): number {
   if (!ctx.writes && ctx.records.isBehind(ks.shard, ctx.nowMs)) return 0;
+  if (!ctx.leads(ks.shard)) return 0;
   const h = ks.fieldDeadlines.firstEntry(db);
   const { hashes } = ks.values;
   ks.charge(db, h);

@@ -43,7 +43,7 @@ export class JournalTaker extends RecordTaker {
 
   override startForAll(ctx: CommandContext, db: number, argc: number): RecordWriter {
     this.fanOut.clear();
-    for (const ks of ctx.spaces) if (this.wants(ks.shard)) this.fanOut.add(this.append(ctx, ks, db, argc));
+    for (const ks of ctx.spaces) if (this.wants(ks.shard) && ctx.mayUse(ks.shard)) this.fanOut.add(this.append(ctx, ks, db, argc));
     return this.fanOut.writer;
   }
 
@@ -68,7 +68,7 @@ export class JournalTaker extends RecordTaker {
     for (let i = 0; i < this.openCount; i++) if (this.open[i] === journal) return;
     this.open[this.openCount++] = journal;
     journal.begin(ctx.nowMs);
-    if (ctx.heldCount > 1 || ctx.isBatch) journal.transactionOpen();
+    if ((ctx.heldCount > 1 || ctx.isBatch) && !journal.feedsRounds) journal.transactionOpen();
   }
 
   override publish(ctx: CommandContext): boolean {

@@ -16,6 +16,9 @@ export class KeyChanges {
   isOn = false;
   /** Changes with each call of `addKey` and `addAll`. */
   additions = 0;
+  /** A shard of the last publication, and the position behind its records there. */
+  lastShard = 0;
+  lastEnd = 0;
   /** By shard: the hashes of the keys, and their number or ALL_KEYS. */
   private readonly hashes: (Int32Array | null)[];
   private readonly counts: Int32Array;
@@ -61,6 +64,8 @@ export class KeyChanges {
     const { changes, shard } = journal;
     const count = this.counts[shard];
     changes.cover(start, journal.latchedHead());
+    this.lastShard = shard;
+    this.lastEnd = journal.latchedHead();
     if (count === 0 || count === ALL_KEYS) changes.setAll();
     else for (let i = 0; i < count; i++) changes.setKey(this.hashes[shard]![i]);
   }

@@ -7,6 +7,7 @@ import type { CommandContext } from './command-context.ts';
  * that their map names for the slot.
  */
 export function isReported(ctx: CommandContext, shard: number, hasHashTag: boolean): boolean {
+  if (!ctx.mayUse(shard)) return false;
   const share = ctx.session?.share ?? null;
   return share === null || (hasHashTag || ctx.inScript ? share.hasOwned : share.counts)[shard];
 }

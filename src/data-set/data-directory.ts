@@ -45,6 +45,8 @@ export class DataDirectory {
   readonly place: Place;
   /** Where the loaded data is in a replication history, if the files tell. */
   streamPlace: StreamPlace | null = null;
+  /** The data is in the folder of a Raft group. Older files are not read. */
+  skipsFiles = false;
   private readonly settings: SettingsStore;
   private readonly log: Log;
   private readonly host: Host;
@@ -65,8 +67,11 @@ export class DataDirectory {
    * number. Throws if the data set cannot be read.
    */
   open(wished: number, insists: boolean): number {
-    if (!this.settings.flag('appendonly')) return wished;
-    const inUse = claimFolder(this.place, this.host);
+    if (this.skipsFiles) return wished;
+    // a new Raft group takes over what it finds, and makes no data set
+    const hasRaft = this.settings.flag('raft');
+    if (!hasRaft && !this.settings.flag('appendonly')) return wished;
+    const inUse = hasRaft && !systemFiles.exists(this.place.folder) ? null : claimFolder(this.place, this.host);
     if (inUse !== null) throw new DataSetError(inUse);
     this.dataSet = readDataSet(this.place);
     this.redis = this.findRedisData();
@@ -75,6 +80,7 @@ export class DataDirectory {
       return wished;
     }
     if (this.dataSet === null) {
+      if (hasRaft) return wished;
       this.dataSet = createDataSet(this.place, wished);
     } else if (insists && this.dataSet.shards !== wished) {
       throw new DataSetError(
@@ -115,6 +121,7 @@ export class DataDirectory {
       loadTruncated: this.settings.flag('aof-load-truncated'),
       warn: (text) => this.log.line('warning', text),
     });
+    if (memory.feedsRounds) return;
     for (let shard = 0; shard < memory.shards; shard++) sweepShard(this.place, shard);
     sweepReplaced(this.place);
     const policies = wantedPolicies(this.settings, memory.shards);
@@ -137,7 +144,7 @@ export class DataDirectory {
       return null;
     }
     const path = this.snapshotPath;
-    if (!systemFiles.exists(path)) return null;
+    if (this.skipsFiles || !systemFiles.exists(path)) return null;
     this.streamPlace = placeOfFields(readAuxFields(systemFiles, path), settings.number('databases'));
     // in a history, only a DEL of the master removes a key
     return loadRdbFile(path, { checksSums, keepsExpired: this.streamPlace !== null }, loaders);
@@ -150,7 +157,7 @@ export class DataDirectory {
     memory: JournalMemory,
     snapshots: Snapshots,
   ): Promise<void> {
-    if (this.redis === null) return;
+    if (this.redis === null || memory.feedsRounds) return;
     this.redis = null;
     const shards = access.spaces.length;
     const written = await writeDataSet(this.place, shards, snapshots, () => {});

@@ -1,5 +1,6 @@
 /** The acceptor's side of loading: sends each worker its files or shards, and waits for the answers (worker-replay.ts). */
 
+import type { ShardRange } from '../raft/core/raft-types.ts';
 import { statSync } from 'node:fs';
 import type { Log } from '../admin/log.ts';
 import { systemClock } from '../env/clock.ts';
@@ -64,12 +65,14 @@ export interface RdbRules {
   keepsExpired: boolean;
   /** Setting rdbchecksum: refuses a file with a wrong checksum. */
   checksSums: boolean;
+  /** Keys of other shards are skipped. */
+  shards?: ShardRange;
 }
 
 /** Loads an RDB file: all workers read it, and each takes the keys of its shards. Returns the sums of their counts. */
 export async function loadRdbFile(path: string, rules: RdbRules, loaders: Loaders): Promise<RdbLoaded> {
   const { supervisor, access, log } = loaders;
-  const { keepsExpired, checksSums } = rules;
+  const { keepsExpired, checksSums, shards = { first: 0, end: access.spaces.length } } = rules;
   const begunMs = systemClock.steadyMs();
   const { size } = statSync(path);
   const count = loadingWorkers(access);
@@ -79,7 +82,7 @@ export async function loadRdbFile(path: string, rules: RdbRules, loaders: Loader
       const done = supervisor.next(worker, 'rdb-loaded');
       const share = { part: worker, of: count };
       const sumShare = checksSums ? share : UNSUMMED;
-      supervisor.send(worker, { kind: 'load-rdb', path, keepsExpired, share, sumShare });
+      supervisor.send(worker, { kind: 'load-rdb', path, keepsExpired, share, sumShare, shards });
       return (await done).loaded;
     }),
   );

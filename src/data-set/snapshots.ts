@@ -112,13 +112,16 @@ export class Snapshots {
     const name = settings.path('dbfilename');
     let cut: Cut | null;
     try {
-      cut = await this.cut(() => true);
+      cut = await this.cut(() => access.raft?.isIncomplete !== true);
     } catch (error) {
       if (!(error instanceof Error && 'syscall' in error)) throw error;
       saves[SAVE.begunMs] = 0;
       return this.noteFailure(error.message, inBackground);
     }
-    if (cut === null) throw new Error('snapshot: there was no cut');
+    if (cut === null) {
+      saves[SAVE.begunMs] = 0;
+      return this.noteFailure('a region is being loaded', false);
+    }
     started();
     const shards = access.spaces.map((_, shard) => shard);
     const file = { shards, folder: settings.path('dir'), workingName: WORKING_NAME, finalName: name };
@@ -160,9 +163,9 @@ export class Snapshots {
   /**
    * Begins a snapshot: notes the state of all shards under all latches; from then on old bytes are kept. `also` runs first under the
    * same latches; if it returns false, there is no snapshot (null). `write` must follow. Throws an error with `syscall` if the
-   * background thread cannot start.
+   * background thread cannot start. `shards`: `write` gets only these.
    */
-  async cut(also: () => boolean, hidden: HiddenData | null = null): Promise<Cut | null> {
+  async cut(also: () => boolean, hidden: HiddenData | null = null, shards?: readonly number[]): Promise<Cut | null> {
     if (this.busy) throw new Error('snapshot: another one is under way');
     this.busy = true;
     this.parts.saves[SAVE.stop] = 0;
@@ -184,6 +187,7 @@ export class Snapshots {
       access.spaces.forEach((space, shard) => {
         cut.roots.push(Array.from({ length: shared.databases }, (_, db) => space.root(first + db)));
         cut.deadlines.push(Array.from({ length: shared.databases }, (_, db) => space.deadlines.count(first + db)));
+        if (shards?.includes(shard) === false) return;
         for (let db = 0; db < shared.databases; db++) cut.keys += space.count(first + db);
         access.snapshots[shard].begin();
       });

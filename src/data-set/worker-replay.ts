@@ -3,6 +3,7 @@
  * event loop keeps running, clients get LOADING and INFO works. Records run like commands, but without client, gate and journal.
  */
 
+import type { ShardRange } from '../raft/core/raft-types.ts';
 import type { CommandTable } from '../command-api/command.ts';
 import { COMMANDS } from '../commands/command-table.ts';
 import { DONE, type Executor } from '../dispatch/executor.ts';
@@ -75,8 +76,8 @@ export class WorkerLoader {
   }
 
   /** Loads the worker's shards from an RDB file, then sends `rdb-loaded` or `load-failed`. */
-  loadRdb(path: string, keepsExpired: boolean, share: LoadShare, sumShare: SumShare): void {
-    this.begin(this.rdbJob(path, keepsExpired ? 0 : this.parts.host.clock.wallMs(), share, sumShare));
+  loadRdb(path: string, keepsExpired: boolean, share: LoadShare, sumShare: SumShare, shards: ShardRange): void {
+    this.begin(this.rdbJob(path, keepsExpired ? 0 : this.parts.host.clock.wallMs(), share, sumShare, shards));
   }
 
   /** Loads all shards from the records of a Redis server, then sends `records-loaded` or `load-failed`. */
@@ -148,9 +149,11 @@ export class WorkerLoader {
     return { kind: 'records-loaded', loaded };
   }
 
-  private *rdbJob(path: string, nowMs: number, share: LoadShare, sumShare: SumShare): Job {
+  private *rdbJob(path: string, nowMs: number, share: LoadShare, sumShare: SumShare, { first, end }: ShardRange): Job {
+    const isOwn = shardsOf(share);
+    const owns = (shard: number): boolean => shard >= first && shard < end && isOwn(shard);
     const header = this.parts.access.headers[share.part];
-    const loaded = yield* rdbLoadSteps(path, { ...this.rdbParts(shardsOf(share), nowMs, header), sumShare });
+    const loaded = yield* rdbLoadSteps(path, { ...this.rdbParts(owns, nowMs, header), sumShare });
     yield* this.waitForDelay();
     return { kind: 'rdb-loaded', loaded };
   }

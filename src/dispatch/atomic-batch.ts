@@ -13,6 +13,7 @@
  * Invariant 3: records of nested commands stay staged until `end`, which publishes those of all shards together (rule "closed records").
  */
 
+import { ERR } from '../command-api/errors.ts';
 import { type Command, REACH } from '../command-api/command.ts';
 import type { CommandContext } from '../command-api/command-context.ts';
 import type { Args } from '../resp/args.ts';
@@ -131,10 +132,21 @@ export class AtomicBatch {
       reply.error(routeError(shard));
       return DONE;
     }
+    if (ctx.hasRegions && !this.staysInRegion(command)) {
+      reply.error(ERR.CROSS_REGION);
+      return DONE;
+    }
     for (let i = 0; i < ctx.heldCount; i++) if (this.latchedMark[ctx.held[i]] === 0) return NEED_MORE;
     ctx.beginNextOfBatch(args, db, noTouch);
     executor.runCommand(command, args, reply);
     return DONE;
+  }
+
+  /** For a routed command. The gate has seen only the keys that the batch declares. */
+  private staysInRegion(command: Command): boolean {
+    const { ctx } = this;
+    for (let i = 0; i < ctx.heldCount; i++) if (!ctx.mayUse(ctx.held[i])) return false;
+    return command.reach === REACH.keys || command.spec.keys.length > 0;
   }
 
   /**
@@ -183,6 +195,7 @@ export class AtomicBatch {
     this.holdAllLatched();
     const journalled = executor.publish();
     if (journalled) executor.batch.wrote = true;
+    if (journalled) executor.batch.replies?.noteWrite(command);
     this.releaseLatches();
     if (executor.large.active) executor.finishLarge(reply, mark, command);
     return journalled;

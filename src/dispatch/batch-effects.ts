@@ -2,6 +2,7 @@
  * The shards whose data the replies of the running batch show, and whether the batch changed data. The outbox delays the replies until
  * these changes are as durable as the policies require (rule "durable before visible", rule "written before the reply").
  */
+import type { DataReplies } from './data-replies.ts';
 import type { Command } from '../command-api/command.ts';
 import { WrittenReplies } from './written-replies.ts';
 
@@ -20,6 +21,8 @@ export class BatchEffects {
   wrote = false;
   /** The replies that acknowledge changes. */
   readonly written = new WrittenReplies();
+  /** Null: Raft is off. */
+  replies: DataReplies | null = null;
   private readonly marks: Uint8Array;
 
   constructor(shards: number) {
@@ -51,6 +54,7 @@ export class BatchEffects {
     // a command that reads can only have removed an expired key
     if (!command.isWrite) return;
     this.wrote = true;
+    this.replies?.noteWrite(command);
     if (!command.handsOut) this.written.add(start);
   }
 

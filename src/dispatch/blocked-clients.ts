@@ -343,6 +343,17 @@ export class BlockedClients implements WaitingClients {
         this.answer(blocked, (to) => to.error(ROLE_CHANGED), NO_COMMAND);
   }
 
+  /** Raft: this node no longer serves these shards. False: another thread has claimed a client, and its SERVED message is due. */
+  endInShards(isInside: (shard: number) => boolean): boolean {
+    let hasEnded = true;
+    for (const blocked of [...this.blocked.values()]) {
+      if (!blocked.requests.some(({ shard }) => isInside(shard))) continue;
+      if (this.claim(blocked)) this.answer(blocked, (to) => to.error(ROLE_CHANGED), NO_COMMAND);
+      else hasEnded = false;
+    }
+    return hasEnded;
+  }
+
   /** Handles a SERVED message. */
   deliver(served: Served): void {
     const blocked = this.blocked.get(served.sessionId);
@@ -382,6 +393,8 @@ export class BlockedClients implements WaitingClients {
     for (const { shard } of blocked.requests) executor.batch.touch(shard);
     const start = reply.mark();
     if (wrote) executor.batch.noteWrite(command, start);
+    if (wrote) executor.batch.replies?.noteServed(session, shards);
+    for (const { shard } of blocked.requests) executor.batch.replies?.noteUse(shard);
     const kept = reply.resp;
     reply.resp = session.resp;
     write(reply);

@@ -1,4 +1,5 @@
 /** The end of a command: it is counted, and CLIENT REPLY decides whether its reply is sent. */
+import { usesData } from './region-gate.ts';
 import type { Command } from '../command-api/command.ts';
 import { REPLY_MODE } from '../command-api/reply-mode.ts';
 import type { ServerContext, Session } from '../command-api/session.ts';
@@ -40,6 +41,8 @@ export class CommandReplies {
   finish(session: Session, command: Command, start: number): typeof ANSWERED {
     countCall(this.server, command, this.reply, start, command.isScript && this.scripts.isErrorCounted);
     if (session.replyMode !== REPLY_MODE.on) this.applyReplyMode(session, start);
+    const { replies } = this.batch;
+    if (replies !== null && usesData(command)) replies.add(session, start, this.reply.pos);
     return ANSWERED;
   }
 

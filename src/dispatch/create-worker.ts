@@ -1,5 +1,6 @@
 /** Creates all parts that run commands on one thread. The server's workers, tests and benchmarks use it. */
 
+import { DataReplies } from './data-replies.ts';
 import type { DeferredCleanup } from '../../native-free-shm/deferred-cleanup.ts';
 import { HalfSipHash } from '../../native-free-shm/half-siphash.ts';
 import type { Users } from '../acl/users.ts';
@@ -140,6 +141,7 @@ export function createWorker(parts: WorkerParts): Worker {
   });
   const shared = executorParts(parts);
   const executor = new Executor({ ...shared, ctx });
+  if (access.raft !== null) executor.batch.replies = new DataReplies(access.raft, ctx);
   const watches = new Watches(interests, access.latches, clients, cleanup);
   const queues = interests.map((table) => new WaiterQueues(table));
   const blocked = new BlockedClients({

@@ -209,6 +209,7 @@ export class Evictor {
         outcome = BUSY;
         continue;
       }
+      if (!this.ctx.leads(shard)) continue;
       const ks = this.ctx.spaces[shard];
       const h = ks.find(candidate.db, candidate.hash, candidate.key, 0, candidate.keyBytes);
       if (h === 0 || !keys.isAllowed(ks, candidate.db, h, rules) || keys.wasUsed(ks, h, candidate)) continue;
@@ -239,6 +240,7 @@ export class Evictor {
     let outcome = NOTHING;
     for (let i = 0; i < shards; i++) {
       const shard = (first + i) % shards;
+      if (!ctx.leads(shard)) continue;
       if (!this.enter(shard)) outcome = BUSY;
       else if (keys.sample(ctx.spaces[shard], this.samples, budget.rules)) return EVICTED;
     }

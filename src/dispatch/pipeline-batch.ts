@@ -149,6 +149,7 @@ export class PipelineBatch {
         this.lastEndedMs = 0;
       }
       i++;
+      executor.batch.replies?.add(session, start, reply.pos);
       failed = reply.pos > start && reply.buf[start] === MINUS;
       if (!failed) commandStats.called(command.id, 0, false);
       continues =

@@ -225,7 +225,7 @@ export class ReadyKeys {
     const command = executor.commands.byId[who.rowId];
     queues.loadArgs(request, args);
     executor.router.route(command, args, who.db);
-    const refusal = this.refuse(command);
+    const refusal = command.isWrite && !ctx.leads(shard) ? ROLE_CHANGED : this.refuse(command);
     if (refusal !== null) this.ctx.held[0] = shard;
     if (refusal !== null) this.ctx.heldCount = 1;
     else if (!this.latchFor(command)) return UNSETTLED;

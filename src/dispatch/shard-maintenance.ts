@@ -2,6 +2,7 @@
  * Periodic work on shards: removes expired keys, earliest deadline first, frees dropped values, and continues the rehashing of tables. Runs
  * in slices under the latch, and skips a shard whose latch is busy.
  */
+import { MODE } from '../raft/raft-memory.ts';
 import type { Latch } from '../../native-free-shm/latch.ts';
 import type { CommandContext } from '../command-api/command-context.ts';
 import { removeExpiredFields, removeExpiredKey } from '../command-api/expired-keys.ts';
@@ -63,7 +64,7 @@ export class ShardMaintenance {
     let next = Number.POSITIVE_INFINITY;
     if ((process[PROCESS.state] & STATE.replica) !== 0) return next;
     for (const [shard, latch] of latches.entries()) {
-      if (!owns(shard)) continue;
+      if (!owns(shard) || !ctx.leads(shard)) continue;
       if (!latch.tryAcquire()) return 0;
       const { databases, deadlines, fieldDeadlines } = ctx.spaces[shard];
       for (let db = 0; db < databases; db++)
@@ -95,7 +96,8 @@ export class ShardMaintenance {
     // during a snapshot, freed memory would be copied for it
     const freed = !ks.arena.capturing() && ks.freeDropped(STEPS_PER_SLICE);
     ks.arena.freeOrphans();
-    const rehashed = ks.rehash(STEPS_PER_SLICE);
+    // a load has sized the tables for keys that are still to come
+    const rehashed = ctx.raft?.regionOf(shard).mode !== MODE.loading && ks.rehash(STEPS_PER_SLICE);
     const evicted = this.evictTracked(shard);
     latch.release();
     return expired || freed || rehashed || evicted;

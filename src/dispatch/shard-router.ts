@@ -1,4 +1,5 @@
 /** Finds the shards of a command's keys: fills `ctx.held`, and hash and shard of each key argument. */
+import { ERR } from '../command-api/errors.ts';
 import type { HalfSipHash } from '../../native-free-shm/half-siphash.ts';
 import { type Command, REACH } from '../command-api/command.ts';
 import type { CommandContext } from '../command-api/command-context.ts';
@@ -12,12 +13,14 @@ import type { Args } from '../resp/args.ts';
 /** Outcomes of `route` that are not a shard. */
 export const SEVERAL_SHARDS = -1;
 const KEY_TOO_LONG = -2;
+const CROSS_REGION = -3;
 
 /** Keys of one command that are prefetched together. */
 const KEYS_AHEAD = 32;
 
 /** The error for an outcome of `route` below SEVERAL_SHARDS. */
 export function routeError(outcome: number): string {
+  if (outcome === CROSS_REGION) return ERR.CROSS_REGION;
   if (outcome !== KEY_TOO_LONG) throw new Error(`${outcome} is not an error of routing`);
   return `ERR key is too long: ${MAX_KEY_BYTES} bytes at most`;
 }
@@ -122,13 +125,15 @@ export class ShardRouter {
   /** Holds all shards, and also computes hash and shard of the keys. */
   private holdAllWithKeys(command: Command, args: Args, db: number): number {
     const shard = this.routeKeys(command, args, db);
+    // the patterns of SORT can name keys of any region
+    if (this.ctx.hasRegions && command.spec.keys.length > 0) return CROSS_REGION;
     return shard === KEY_TOO_LONG ? shard : this.holdAll();
   }
 
   private holdAll(): number {
     const { ctx } = this;
-    for (let shard = 0; shard < this.shards; shard++) ctx.held[shard] = shard;
-    ctx.heldCount = this.shards;
+    ctx.heldCount = 0;
+    for (let shard = 0; shard < this.shards; shard++) if (ctx.mayUse(shard)) ctx.held[ctx.heldCount++] = shard;
     return this.shards === 1 ? 0 : SEVERAL_SHARDS;
   }
 

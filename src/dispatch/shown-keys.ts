@@ -28,6 +28,8 @@ export class ShownKeys {
   /** After `ctx.begin`: the position that an operation shows of a latched shard before it uses a key. FCALL shows FUNCTION LOAD. */
   atStart(shard: number): number {
     if (this.ctx.changes === null) return HEAD;
+    if (!this.ctx.mayUse(shard)) return 0;
+    this.batch.replies?.noteUse(shard);
     const journal = this.journals[shard];
     return journal.changes.lastChangeOfAll(journal.latchedHead());
   }

@@ -9,6 +9,8 @@
  * Invariant 2: no command waits inside EXEC. A command that another thread must answer (BGSAVE, DEBUG RELOAD) runs there after the latches
  *              are released, and its reply is put in its place later (ReplyWithGaps).
  */
+import { READ_MODE } from '../raft/raft-memory.ts';
+import { UNKNOWN_OUTCOME, WIDE_WRITE } from './data-replies.ts';
 import { COUNTER } from '../admin/server-counters.ts';
 import type { Command } from '../command-api/command.ts';
 import type { ServerContext, Session } from '../command-api/session.ts';
@@ -40,6 +42,7 @@ class ReplyWithGaps implements SplicedReply {
   private readonly pieces: Buffer[];
   private readonly shards: readonly number[];
   private readonly changed: readonly number[];
+  private readonly deposals: number | undefined;
 
   /** `pieces`: the reply before, between and behind the gaps; `shards`: the shards that it shows; `changed`: as in Transactions. */
   constructor(executor: Executor, pieces: Buffer[], shards: readonly number[], changed: readonly number[]) {
@@ -48,6 +51,7 @@ class ReplyWithGaps implements SplicedReply {
     this.pieces = pieces.slice(1);
     this.shards = shards;
     this.changed = changed;
+    this.deposals = executor.batch.replies?.deposals;
   }
 
   show(start: number): void {
@@ -55,11 +59,18 @@ class ReplyWithGaps implements SplicedReply {
     for (const shard of this.shards) executor.batch.touch(shard);
     if (this.changed.length > 0) executor.batch.wrote = true;
     executor.batch.written.addElements(start, this.changed);
+    const { replies } = executor.batch;
+    if (replies === null) return;
+    for (const shard of this.shards) replies.noteUse(shard);
+    replies.readMode = READ_MODE.index;
+    replies.addPlace(start, WIDE_WRITE, 0);
   }
 
   fill(answer: Buffer): Buffer | null {
     this.whole = Buffer.concat([this.whole, answer, this.pieces.shift()!]);
-    return this.pieces.length === 0 ? this.whole : null;
+    if (this.pieces.length > 0) return null;
+    const isLost = this.shards.length > 0 && this.deposals !== this.executor.batch.replies?.deposals;
+    return isLost ? UNKNOWN_OUTCOME : this.whole;
   }
 }
 

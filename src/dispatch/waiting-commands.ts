@@ -4,6 +4,7 @@
  * Invariant 1: before a command runs it passes the state part of the gate again (rule "decide under the latch").
  * Invariant 2: one command of a thread at a time may request priority for its latches (rule "wait without latches").
  */
+import { SEVERAL_SHARDS } from './shard-router.ts';
 import { HERE, type RegionGate } from './region-gate.ts';
 import type { LatchPriority } from '../../native-free-shm/latch-priority.ts';
 import { COUNTER } from '../admin/server-counters.ts';
@@ -254,7 +255,8 @@ export class WaitingCommands {
     const { command, args, db } = item;
     executor.ctx.session = item.session;
     if (command.isScript) return scripts.run(item.session!, command, args, reply, true, priority);
-    executor.router.route(command, args, db);
+    // a split may have come while the command waited
+    if (executor.router.route(command, args, db) < SEVERAL_SHARDS) return ELSEWHERE;
     return executor.executeWaiting(command, args, reply, db, item.noTouch, priority);
   }
 

@@ -227,14 +227,7 @@ export class GroupCommit {
 
   /** Wakes the threads that wait for a durable position. They read the positions and the state of the disk again. */
   ringWaiters(): void {
-    for (let word = 0; word < 2; word++) {
-      let set = Atomics.exchange(this.i32, GLOBAL.waiters + word, 0);
-      while (set !== 0) {
-        const bit = 31 - Math.clz32(set);
-        set &= ~(1 << bit);
-        this.parts.ring(word * 32 + bit);
-      }
-    }
+    this.control.ringWaiters(this.parts.ring);
   }
 
   private statistic(word: number, add: number): void {

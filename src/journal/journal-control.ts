@@ -33,7 +33,8 @@ export class JournalControl {
   private readonly i32: Int32Array;
   private readonly f64: Float64Array;
   private readonly words: JournalWords[] = [];
-  private readonly bell: Doorbell;
+  /** Of the journal thread, or of the Raft thread. */
+  readonly bell: Doorbell;
 
   constructor(memory: JournalMemory) {
     this.shards = memory.shards;
@@ -71,6 +72,18 @@ export class JournalControl {
    */
   register(thread: number): void {
     Atomics.or(this.i32, GLOBAL.waiters + (thread >>> 5), 1 << (thread & 31));
+  }
+
+  /** Rings the threads that have registered, and forgets them. */
+  ringWaiters(ring: (thread: number) => void): void {
+    for (let word = 0; word < 2; word++) {
+      let set = Atomics.exchange(this.i32, GLOBAL.waiters + word, 0);
+      while (set !== 0) {
+        const bit = 31 - Math.clz32(set);
+        set &= ~(1 << bit);
+        ring(word * 32 + bit);
+      }
+    }
   }
 
   /**
@@ -204,7 +217,7 @@ export class JournalControl {
     this.requestSync();
   }
 
-  /** Wakes the journal thread, because a write has failed. */
+  /** Wakes the journal thread, because a write has failed; with Raft, the Raft thread. */
   ringJournalThread(): void {
     this.bell.ring();
   }

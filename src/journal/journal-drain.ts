@@ -68,6 +68,12 @@ export class JournalDrain {
     }
   }
 
+  /** In place of `drain` for journals that feed rounds. */
+  requestRound(): true {
+    this.bell.ring();
+    return true;
+  }
+
   /** See Journal.seal. */
   seal(safe: number): boolean {
     const { i32, words } = this;

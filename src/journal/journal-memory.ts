@@ -132,6 +132,8 @@ export interface JournalMemory {
   firstShard: number;
   /** Most sync lanes. */
   lanes: number;
+  /** With Raft: the journals have no files. The Raft thread has the journal thread's doorbell, and takes the records into rounds. */
+  feedsRounds: boolean;
 }
 
 export interface JournalMemoryOptions {
@@ -143,11 +145,12 @@ export interface JournalMemoryOptions {
   backlogBytes?: number;
   firstShard?: number;
   lanes?: number;
+  feedsRounds?: boolean;
 }
 
 const SEGMENT_BYTES = 2 ** 30;
 
-/** Creates the memory of `shards` journals, all closed. The system commits it when it is used. */
+/** Creates the memory of `shards` journals, all closed unless they feed rounds. The system commits it when it is used. */
 export function createJournalMemory(shards: number, options: JournalMemoryOptions = {}): JournalMemory {
   const blockBytes = options.blockBytes ?? 256 * 1024;
   const chainBytes = options.chainBytes ?? 4 * SEGMENT_BYTES - blockBytes;
@@ -156,7 +159,7 @@ export function createJournalMemory(shards: number, options: JournalMemoryOption
     throw new RangeError(`a journal block of ${blockBytes} bytes`);
   if (chainBytes % blockBytes !== 0 || chainBytes >= 2 ** 32)
     throw new RangeError(`a journal chain of ${chainBytes} bytes`);
-  const { firstShard = 0, lanes = 0 } = options;
+  const { firstShard = 0, lanes = 0, feedsRounds = false } = options;
   if (lanes > MAX_LANES) throw new RangeError(`${lanes} sync lanes, at most ${MAX_LANES}`);
   const blocks = chainBytes / blockBytes;
   const chains: SharedArrayBuffer[][] = [];
@@ -178,10 +181,12 @@ export function createJournalMemory(shards: number, options: JournalMemoryOption
     backlogBytes,
     firstShard,
     lanes,
+    feedsRounds,
   };
   for (let shard = 0; shard < shards; shard++) {
     const words = new JournalWords(memory, shard);
     words.i32[words.fd] = -1;
+    if (feedsRounds) setStart(memory, words, { position: 0, fd: -1, fileBytes: 0, salt: 0, policy: POLICY.always });
   }
   return memory;
 }
@@ -276,6 +281,16 @@ export class JournalWords implements ChainWords {
 
   storePosition(index: number, position: number): void {
     Atomics.store(this.i64, index, BigInt(position));
+  }
+
+  storeWritten(position: number): void {
+    this.storePosition(this.written, position);
+    Atomics.store(this.i32, this.writtenLow, position | 0);
+  }
+
+  storeDurable(position: number): void {
+    this.storePosition(this.synced, position);
+    this.storePosition(this.durable, position);
   }
 
   /**

@@ -42,6 +42,8 @@ const MARK_WORD = '#SKEIN-TX ';
 export class Journal extends RecordLog {
   readonly shard: number;
   readonly changes: ChangeTable;
+  /** A round is atomic and may begin at any operation. So operations need neither MULTI nor marks, and begin and end in database 0. */
+  readonly feedsRounds: boolean;
   private readonly words: JournalWords;
   private readonly i32: Int32Array;
   private readonly f64: Float64Array;
@@ -59,6 +61,7 @@ export class Journal extends RecordLog {
     super(memory.chains[shard], memory, words);
     this.shard = memory.firstShard + shard;
     this.changes = new ChangeTable(memory.changes, shard);
+    this.feedsRounds = memory.feedsRounds;
     this.words = words;
     this.i32 = words.i32;
     this.f64 = words.f64;
@@ -90,7 +93,7 @@ export class Journal extends RecordLog {
       this.epoch = i32[words.epoch];
       this.moveTo(head);
     }
-    this.beginRecords(i32[words.db]);
+    this.beginRecords(this.feedsRounds ? 0 : i32[words.db]);
     this.nowMs = nowMs;
   }
 
@@ -102,6 +105,7 @@ export class Journal extends RecordLog {
   /** Makes all appended records visible at once. */
   publish(): void {
     this.endRecords();
+    if (this.feedsRounds && this.db !== 0) this.select(0);
     const { f64, i32, words } = this;
     const head = this.end();
     if (head === f64[words.head]) return;
@@ -109,6 +113,18 @@ export class Journal extends RecordLog {
     i32[words.db] = this.db;
     Atomics.store(i32, words.headLow, head | 0);
     if (f64[words.unsyncedSince] === 0) f64[words.unsyncedSince] = this.nowMs;
+  }
+
+  /**
+   * With Raft, while no rounds are cut: no round gets the records so far, and no reply waits for them. The head moves, so that every key
+   * counts as changed: applied rounds do not pass through the change table.
+   */
+  skipRecords(): void {
+    this.begin(this.nowMs);
+    this.select(0);
+    this.words.storeDurable(this.end());
+    this.publish();
+    this.words.storeWritten(this.end());
   }
 
   /**
@@ -157,7 +173,7 @@ export class Journal extends RecordLog {
    * iteration of the event loop. `written()` returns how far it came; JournalControl.state tells whether the disk has failed.
    */
   drain(): boolean {
-    return this.drainer.drain();
+    return this.feedsRounds ? this.drainer.requestRound() : this.drainer.drain();
   }
 
   /** After drain() returned false: resolves when the other thread has finished. Null: it has finished already. */
@@ -267,11 +283,14 @@ export class Journal extends RecordLog {
 export function publishTransaction(journals: readonly Journal[], count = journals.length): void {
   if (count === 1) journals[0].publish();
   if (count <= 1) return;
+  const hasMarks = !journals[0].feedsRounds;
+  if (hasMarks) {
   const parts: string[] = [];
   for (let i = 0; i < count; i++) parts.push(` ${journals[i].shard}:${journals[i].closePart()}`);
   for (let i = 0; i < count; i++) journals[i].writeMarks(parts);
+  }
   journals[0].increase(GLOBAL.txBegun);
-  journals[0].increase(GLOBAL.partsPublished, count);
+  if (hasMarks) journals[0].increase(GLOBAL.partsPublished, count);
   for (let i = 0; i < count; i++) journals[i].publish();
   journals[0].increase(GLOBAL.txEnded);
 }

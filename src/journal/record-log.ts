@@ -96,7 +96,7 @@ export abstract class RecordLog extends ChainAppender {
     this.open = false;
   }
 
-  private select(db: number): void {
+  protected select(db: number): void {
     const missing = this.missingArgs;
     this.marker(STAR, 2);
     this.argText('SELECT');

@@ -1,5 +1,7 @@
 /** Messages between acceptor and workers, sent with postMessage: start, connections, loading, shutdown. */
 
+import type { ShardRange } from '../raft/core/raft-types.ts';
+import type { RegionToWorker } from './region-messages.ts';
 import type { Socket } from 'node:net';
 import type { PipeMemory } from '../../native-free-shm/broadcast-pipe.ts';
 import type { AclLogMemory } from '../acl/acl-log.ts';
@@ -113,7 +115,7 @@ export type ToWorker =
   | { kind: 'scan'; order: ScanOrder }
   | ({ kind: 'replay' } & ReplayRequest)
   /** Load a share of the shards from an RDB file. */
-  | { kind: 'load-rdb'; path: string; keepsExpired: boolean; share: LoadShare; sumShare: SumShare }
+  | { kind: 'load-rdb'; path: string; keepsExpired: boolean; share: LoadShare; sumShare: SumShare; shards: ShardRange }
   /** Load all shards from an append-only file of a Redis server. */
   | ({ kind: 'load-records' } & RecordsRequest)
   /** The reply for a waiting session: RESP in latin1. */
@@ -125,6 +127,7 @@ export type ToWorker =
   /** The role may have changed: worker 0 follows the setting replicaof. */
   | { kind: 'follow'; hasNewMaster: boolean }
   | SyncToWorker
+  | RegionToWorker
   | RoutingToWorker
   /** The next step in the full synchronization of the replica whose connection has the id `client`. */
   | { kind: 'sync-step'; client: number; step: SyncStep }
@@ -153,6 +156,7 @@ export type FromWorker =
   | { kind: 'listen-failed'; message: string }
   | (AcceptorRequest & { worker: number; session: number })
   | { kind: 'quiet' }
+  | { kind: 'region-stepped' }
   | { kind: 'full-sync'; replica: WaitingReplica }
   /** A replica is online, or has gone. */
   | { kind: 'replicas-changed' }

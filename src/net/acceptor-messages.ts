@@ -70,6 +70,7 @@ export function acceptorHandlers(acceptor: Acceptor): MessageHandlers<FromWorker
     ...{
       'sync-loaded': ignore,
       'data-swapped': ignore,
+      'region-stepped': ignore,
       'rings-added': ignore,
       'ring-checked': ignore,
       retired: ignore,

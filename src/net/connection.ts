@@ -87,7 +87,7 @@ export class Connection implements Peer, OutputOwner {
   private readonly thread: ConnectionThread;
   private readonly reader = new RequestReader();
   private readonly input: UnparsedInput;
-  private readonly output: ConnectionOutput;
+  readonly output: ConnectionOutput;
   /** The connection closes when its output has left. */
   private ending = false;
   /** The client will send nothing more. */

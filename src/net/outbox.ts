@@ -17,6 +17,7 @@
  * Invariant 1: the outputs of one connection leave in the order in which they were made.
  * Invariant 2: while ranges are staged, the reply buffer is neither rewound below them nor given away.
  */
+import type { QuorumWaits } from './raft/quorum-waits.ts';
 import type { CommandContext } from '../command-api/command-context.ts';
 import type { BatchEffects } from '../dispatch/batch-effects.ts';
 import { withErrors } from '../dispatch/written-replies.ts';
@@ -49,6 +50,8 @@ export interface HeldOutput {
   /** Where the bytes began in the reply buffer, and which replies acknowledge a change (WrittenReplies). */
   start: number;
   written: Int32Array;
+  /** With Raft: the replies that show data (DataReplies). */
+  places: readonly number[];
 }
 
 /** Pushes to other connections that have not been staged. */
@@ -82,6 +85,8 @@ export interface OutboxParts {
   /** Runs a function in the next event loop iteration. */
   schedule: (run: () => void) => void;
   pacing: SyncPacing;
+  /** With Raft. */
+  quorum?: QuorumWaits | null;
 }
 
 interface Staged {
@@ -93,9 +98,11 @@ interface Staged {
   /** Range of the batch in WrittenReplies. */
   writtenFrom: number;
   writtenTo: number;
+  places: readonly number[];
 }
 
 const NO_STAMPS: number[] = [];
+const NO_PLACES: readonly number[] = [];
 /** Longer outputs leave at once: copying costs more than a wake-up. */
 const LONG_OUTPUT_BYTES = 32 * 1024;
 /** More staged bytes would not fit into the processor's caches. */
@@ -107,6 +114,7 @@ export class Outbox {
   private readonly batch: BatchEffects;
   private readonly journals: readonly Journal[];
   private readonly durability: Durability;
+  private readonly quorum: QuorumWaits | null;
   private readonly staged: Staged[] = [];
   private stagedCount = 0;
   /** Staged ranges that are sent before the others: their connections have no other staged output. */
@@ -138,6 +146,7 @@ export class Outbox {
     this.batch = parts.batch;
     this.journals = parts.journals;
     this.durability = parts.durability;
+    this.quorum = parts.quorum ?? null;
     this.drainNeeded = new Uint8Array(parts.journals.length);
     this.drainTo = new Float64Array(parts.journals.length);
   }
@@ -156,6 +165,8 @@ export class Outbox {
     const wrote = batch.wrote;
     const writtenFrom = batch.written.endBatch();
     const stamps = batch.touchedCount === 0 ? NO_STAMPS : this.checkTouched(sink);
+    const places = batch.replies === null || stamps === NO_STAMPS ? NO_PLACES : batch.replies.copyPlaces();
+    batch.replies?.endBatch();
     if (reply.pos === start) return pushes?.flush();
     const mayLeave = pushes === null && !this.isOvertaken;
     const free = mayLeave && this.drainsNeeded === 0 && stamps === NO_STAMPS && sink.heldOutputs.length === 0;
@@ -165,7 +176,7 @@ export class Outbox {
       batch.written.clear();
       return;
     }
-    this.stage(sink, start, reply.pos, stamps, wrote, writtenFrom, isLate && sink.owedBytes === 0);
+    this.stage(sink, start, reply.pos, stamps, wrote, writtenFrom, isLate && sink.owedBytes === 0, places);
     if (free && reply.pos > MOST_STAGED_BYTES) this.sendStaged();
     if (pushes !== null) this.stageInFront(pushes);
   }
@@ -194,7 +205,7 @@ export class Outbox {
       this.sharedAt = reply.pos;
       reply.raw(pushes.buf, 0, pushes.pos);
     }
-    this.stage(sink, this.sharedAt + start, this.sharedAt + end, NO_STAMPS, false, 0, false);
+    this.stage(sink, this.sharedAt + start, this.sharedAt + end, NO_STAMPS, false, 0, false, NO_PLACES);
   }
 
   /** Notes which journals must be drained for the batch, and clears it. Returns the stamps that must be durable. */
@@ -217,6 +228,7 @@ export class Outbox {
       if (stamps === NO_STAMPS) stamps = [shard, position];
       else stamps.push(shard, position);
     }
+    if (this.quorum !== null) stamps = this.quorum.withTickets(stamps);
     if (stamps !== NO_STAMPS) this.parts.pacing.noteWaiter(sink);
     else if (mayWait && !batch.wrote) this.parts.pacing.noteReader(sink);
     batch.clear();
@@ -255,13 +267,14 @@ export class Outbox {
     wrote: boolean,
     writtenFrom: number,
     isFirst: boolean,
+    places: readonly number[],
   ): void {
     const writtenTo = this.batch.written.ended;
     const list = isFirst ? this.firsts : this.staged;
     const slot = isFirst ? this.firstCount++ : this.stagedCount++;
     sink.owedBytes += end - start;
     if (stamps !== NO_STAMPS) this.waitingStaged = true;
-    if (slot === list.length) list.push({ sink, start, end, stamps, wrote, writtenFrom, writtenTo });
+    if (slot === list.length) list.push({ sink, start, end, stamps, wrote, writtenFrom, writtenTo, places });
     else {
       const staged = list[slot];
       staged.sink = sink;
@@ -271,6 +284,7 @@ export class Outbox {
       staged.wrote = wrote;
       staged.writtenFrom = writtenFrom;
       staged.writtenTo = writtenTo;
+      staged.places = places;
     }
     this.scheduleFlush();
   }
@@ -291,10 +305,17 @@ export class Outbox {
       this.durability.syncHere();
     }
     this.waitingStaged = false;
+    this.quorum?.announceTickets();
     const busy = this.watchDrain === null ? this.drain() : this.watchDrain(this.drain);
     if (busy >= 0) this.flushAfter(busy);
     else this.sendStaged();
   };
+
+  /** As `flush`, without a delay for more outputs. */
+  flushNow(): void {
+    this.waitingStaged = false;
+    this.flush();
+  }
 
   /** Sends copies of staged outputs while a slow script keeps the event loop busy. The reply buffer does not change. */
   sendInScript(): void {
@@ -389,6 +410,7 @@ export class Outbox {
   }
 
   private areDurable(stamps: number[]): boolean {
+    if (this.quorum !== null) return this.quorum.areMet(stamps);
     for (let i = 0; i < stamps.length; i += 2) {
       const shard = stamps[i];
       const journal = this.journals[shard];
@@ -406,15 +428,16 @@ export class Outbox {
 
   // ---- held outputs
 
-  private hold({ sink, start, end, stamps, wrote, writtenFrom, writtenTo }: Staged): void {
+  private hold({ sink, start, end, stamps, wrote, writtenFrom, writtenTo, places }: Staged): void {
     const bytes = Buffer.from(this.reply.buf.subarray(start, end));
     const written = this.batch.written.between(writtenFrom, writtenTo);
-    sink.heldOutputs.push({ bytes, stamps, wrote, start, written });
+    sink.heldOutputs.push({ bytes, stamps, wrote, start, written, places });
     sink.owedBytes += end - start;
     this.holders.add(sink);
     this.durability.awaitDurable(this.isRuled ? stamps : NO_STAMPS);
     // the positions may have moved before the registration (rule "register, then check again")
     if (this.areDurable(stamps) || this.durability.diskBroken()) this.scheduleRelease();
+    else if (this.quorum?.areLost(stamps)) this.scheduleRelease();
   }
 
   private scheduleRelease(): void {
@@ -437,7 +460,22 @@ export class Outbox {
     this.durability.awaitDurable(stamps);
     this.releaseDurable();
     if (this.durability.diskBroken()) this.answerUnsaved();
+    if (this.quorum?.mayLose) this.answerLost(this.quorum);
   };
+
+  /** With Raft: replaces the replies that wait for a region which this node no longer leads. */
+  private answerLost(quorum: QuorumWaits): void {
+    for (const sink of this.holders) {
+      for (const output of sink.heldOutputs) {
+        if (!quorum.areLost(output.stamps)) continue;
+        const before = output.bytes.length;
+        output.bytes = quorum.withoutLost(output);
+        output.stamps = NO_STAMPS;
+        sink.owedBytes += output.bytes.length - before;
+      }
+    }
+    this.releaseDurable();
+  }
 
   /**
    * On a broken disk: replaces each reply that acknowledges a change by an error, for its record is in memory only. After a failed sync it

@@ -1,4 +1,5 @@
 /** Pushes to one connection that have not gone to the outbox yet: in a buffer of their own, or as a range of shared bytes. */
+import { PUSHES } from '../dispatch/data-replies.ts';
 import type { BatchEffects } from '../dispatch/batch-effects.ts';
 import { ALL_SHARDS } from '../pubsub/event-log.ts';
 import type { SharedPushes } from '../pubsub/push-listener.ts';
@@ -50,12 +51,20 @@ export class PendingPushes {
   moveTo(reply: ReplyWriter, batch: BatchEffects): void {
     const { shared, sharedStart, own, bytes, shards } = this;
     if (bytes === 0) return;
+    if (shards.size > 0) batch.replies?.addPlace(reply.pos, PUSHES, reply.pos + bytes);
     if (shared !== null) reply.raw(shared.buf, sharedStart, sharedStart + bytes);
     else reply.raw(own!, 0, bytes);
     this.clear();
     if (shards.has(ALL_SHARDS)) for (let i = 0; i < batch.touched.length; i++) shards.add(i);
     for (const shard of shards) if (shard >= 0) batch.touch(shard);
     shards.clear();
+  }
+
+  /** Drops the pushes if one shows a change of such a shard. */
+  dropIfOf(isLost: (shard: number) => boolean): void {
+    if (![...this.shards].some(isLost)) return;
+    this.shards.clear();
+    this.clear();
   }
 
   clear(): void {

@@ -70,7 +70,7 @@ const EFFECTS: Readonly<Record<string, (targets: SettingsTargets) => string | nu
   appendfsync: applyPolicies,
   'shard-appendfsync': applyPolicies,
   'durability-rule': ({ settings, access, journalMemory }) =>
-    switchRules({ access, memory: journalMemory }, settings.text('durability-rule')),
+    settings.flag('raft') ? 'with Raft the rules are fixed at the start' : switchRules({ access, memory: journalMemory }, settings.text('durability-rule')),
   'maxmemory-policy': ({ settings }) => usageConflict(settings),
   'memory-rule': ({ settings, access }) => {
     const problem = usageConflict(settings);
@@ -153,7 +153,8 @@ function checkWorkers({ settings, access, journal, clients, mostWorkers }: Setti
 }
 
 /** Changes when journals are synced, not which shards have one. */
-function applyPolicies({ settings, journal }: SettingsTargets): null {
+function applyPolicies({ settings, journal }: SettingsTargets): string | null {
+  if (settings.flag('raft')) return 'with Raft every write is synced before its reply';
   const wanted = wantedPolicies(settings, journal.shards);
   for (let shard = 0; shard < journal.shards; shard++) {
     if (journal.policy(shard) !== POLICY.none) journal.setPolicy(shard, wanted[shard]);

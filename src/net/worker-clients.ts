@@ -196,6 +196,17 @@ export class WorkerClients {
     }
   }
 
+  /** The next EXEC fails for the clients that watch a key of such a shard. */
+  breakWatches(isInside: (shard: number) => boolean): void {
+    for (const { session } of this.connections.values())
+      if (session.watched.some(({ shard }) => isInside(shard))) this.records.newWatchTicket(session.record);
+  }
+
+  /** For pushes that wait behind a parked command. */
+  dropPushesOf(isLost: (shard: number) => boolean): void {
+    for (const { output } of this.connections.values()) output.pushes.dropIfOf(isLost);
+  }
+
   /** Closes subscribers to channels that their users may not use any more. */
   closeUnentitled(): void {
     this.parts.server.users.sync();

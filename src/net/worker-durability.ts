@@ -14,10 +14,12 @@ export class WorkerDurability implements Durability {
   readonly control: JournalControl;
   private readonly groupCommit: GroupCommit;
   private readonly thread: number;
+  private readonly feedsRounds: boolean;
 
   /** `syncedForAlways` is called when a sync that replies wait for has run on this thread. */
   constructor(memory: JournalMemory, access: ShardAccess, thread: number, syncedForAlways: (ms: number) => void) {
     this.thread = thread;
+    this.feedsRounds = memory.feedsRounds;
     this.journals = Array.from({ length: memory.shards }, (_, shard) => new Journal(memory, shard, systemFiles));
     this.control = new JournalControl(memory);
     this.groupCommit = new GroupCommit({
@@ -35,6 +37,8 @@ export class WorkerDurability implements Durability {
   }
 
   awaitDurable(stamps: readonly number[] = []): void {
+    // the Raft thread was rung when the journals were drained
+    if (this.feedsRounds) return this.control.register(this.thread);
     for (let i = 0; i < stamps.length; i += 2) this.control.requestSyncOf(stamps[i]);
     // a worker that syncs rings the threads that registered before its end; they can run the next sync themselves
     this.control.register(this.thread);
@@ -42,7 +46,7 @@ export class WorkerDurability implements Durability {
   }
 
   syncHere(): void {
-    this.groupCommit.runIfFast();
+    if (!this.feedsRounds) this.groupCommit.runIfFast();
   }
 
   syncsAlone(): boolean {

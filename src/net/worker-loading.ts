@@ -25,7 +25,7 @@ export function workerLoader(worker: WorkerThread, engineParts: Omit<EngineParts
 }
 
 /** An executor that journals nothing. Its clock is 0, so no key expires during the replay. */
-function replayExecutor({ host, parts, access, scripting }: WorkerThread): Executor {
+export function replayExecutor({ host, parts, access, scripting }: WorkerThread): Executor {
   // INFO counts only commands of clients
   const counters = new Float64Array(COUNTER_NAMES.length);
   const ctx = new CommandContext({ ...parts, spaces: access.spaces, shardOfSlot: access.shardOfSlot, counters });

@@ -8,6 +8,9 @@ import { endIfIdle } from './pool/worker-end.ts';
 import { swapData } from './replica/data-swap.ts';
 import type { WorkerThread } from './worker-thread.ts';
 
+/** With Raft a stop waits this long for held output: a majority may never answer. */
+const QUORUM_PATIENCE_MS = 500;
+
 export function workerHandlers(worker: WorkerThread): MessageHandlers<ToWorker> {
   const { host, clients, dispatcher, loader, control, durability, doorbell, http, feeds } = worker;
   let unixServer: Server | null = null;
@@ -56,7 +59,7 @@ export function workerHandlers(worker: WorkerThread): MessageHandlers<ToWorker> 
     },
     scan: ({ order }) => loader.scan(order),
     replay: (request) => loader.replay(request),
-    'load-rdb': ({ path, keepsExpired, share, sumShare }) => loader.loadRdb(path, keepsExpired, share, sumShare),
+    'load-rdb': ({ path, keepsExpired, share, sumShare, shards }) => loader.loadRdb(path, keepsExpired, share, sumShare, shards),
     'load-records': (request) => loader.loadRecords(request),
     answer: ({ session, reply }) => {
       control.answered(session, reply);
@@ -69,6 +72,15 @@ export function workerHandlers(worker: WorkerThread): MessageHandlers<ToWorker> 
     follow: ({ hasNewMaster }) => {
       if (hasNewMaster) worker.blocked.endWrites();
       worker.masterLink?.follow();
+    },
+    'apply-from': async ({ port }) => {
+      const { RoundQueue } = await import('./raft/round-queue.ts');
+      worker.rounds = new RoundQueue(worker, port);
+    },
+    'region-step': async ({ step, shards }) => {
+      const { REGION_STEPS } = await import('./raft/worker-regions.ts');
+      await REGION_STEPS[step](worker, shards);
+      control.send({ kind: 'region-stepped' });
     },
     'load-sync': (request) => loader.loadSync(request),
     'swap-data': (swap) => swapData(worker, swap),
@@ -88,6 +100,7 @@ export function workerHandlers(worker: WorkerThread): MessageHandlers<ToWorker> 
       hurried = hurried || now;
       if (stopping) return;
       stopping = true;
+      if (worker.access.raft !== null) host.after(QUORUM_PATIENCE_MS, () => (hurried = true));
       unixServer?.close();
       host.soon(finish);
     },

@@ -1,4 +1,5 @@
 /** Copies settings to where a worker's hot code reads them. Runs at the start and after each change of a setting. */
+import { READ_MODE } from '../raft/raft-memory.ts';
 import { enumWord } from '../admin/settings-table.ts';
 import { readSizeLimits } from '../commands/server/size-limits-setting.ts';
 import { EVENT_CLASS } from '../keyspace/key-events.ts';
@@ -28,7 +29,9 @@ export function copySettings(worker: WorkerThread): void {
   worker.clientMemory.setLimit(limit, executor.clockMs);
   executor.ctx.maxBulkBytes = limits.bulkBytes;
   dispatcher.ringMode = enumWord('cross-shard', settings.number('cross-shard')) === 'ring';
-  executor.ctx.keyChanges.isOn = mayHoldReplies(worker);
+  executor.ctx.keyChanges.isOn = settings.flag('raft') || mayHoldReplies(worker);
+  const { replies } = executor.batch;
+  if (replies !== null) replies.standardMode = READ_MODE[enumWord('raft-reads', settings.number('raft-reads')) as keyof typeof READ_MODE];
   worker.timing.refresh();
   latency.thresholdMs = settings.number('latency-monitor-threshold');
   outbox.watchDrain = latency.thresholdMs > 0 ? (drain) => latency.time('aof-write', drain) : null;

@@ -1,4 +1,6 @@
 /** A worker: its parts, and what its event loop does for them. */
+import type { RoundQueue } from './raft/round-queue.ts';
+import { QuorumWaits } from './raft/quorum-waits.ts';
 import type { Socket } from 'node:net';
 import { Counters } from '../../native-free-shm/counters.ts';
 import { DeferredCleanup } from '../../native-free-shm/deferred-cleanup.ts';
@@ -100,6 +102,8 @@ export class WorkerThread implements ConnectionThread {
   /** Only worker 0 has one. */
   readonly masterLink: MasterLink | null;
   readonly loader;
+  /** Only worker 0 has one, with Raft. */
+  rounds: RoundQueue | null = null;
   private readonly onMessage: (message: ToWorker) => void;
   private deliversSoon = false;
   /** Ends the rest of the periodic tasks. */
@@ -179,6 +183,7 @@ export class WorkerThread implements ConnectionThread {
       ...{ reply: this.reply, batch: executor.batch, ctx: executor.ctx, journals: durability.journals, durability },
       unsaved: () => this.unsaved(),
       schedule: host.soon,
+      quorum: this.makeQuorumWaits(),
       pacing: new SyncPacing({ connections: () => this.clients.count, syncsAlone: () => durability.syncsAlone() }),
     });
     const finished = (): void => void Atomics.add(access.process, PROCESS.finished + thread, 1);
@@ -233,6 +238,17 @@ export class WorkerThread implements ConnectionThread {
     this.scripting.prepareEngine();
     if (this.settings.number('http-port') !== 0) void this.http.load();
     receiveSockets(this.start.sockets, this.onMessage).then(() => this.control.send({ kind: 'ready' }));
+  }
+
+  private makeQuorumWaits(): QuorumWaits | null {
+    const { raft } = this.access;
+    const { journals, control } = this.durability;
+    if (raft === null) return null;
+    return new QuorumWaits({
+      ...{ raft, journals, batch: this.executor.batch, steadyMs: this.host.clock.steadyMs },
+      ringRaftThread: () => control.ringJournalThread(),
+      countError: (line) => this.server.errorStats.count(line, 1, line.length),
+    });
   }
 
   private makePushHub(): PushHub {
@@ -322,6 +338,7 @@ export class WorkerThread implements ConnectionThread {
     this.feeds.continue();
     this.masterLink?.continue();
     this.loader.wake();
+    this.rounds?.continue();
     this.blocked.checkJournals();
     this.server.feedReaders.continue();
     this.cleanup.work();

@@ -14,6 +14,7 @@ const MOST_PORT = 65535;
 const NO_LINK = "NOMASTERLINK Can't SYNC while not connected with my master";
 const FAILING_OVER = "NOMASTERLINK Can't SYNC while failing over";
 const FROM_MASTER = "ERR A master can't SYNC on the link to its replica";
+const WITH_RAFT = 'ERR A Raft group has no replicas. Add a node with raft-join';
 const FILTERED = 'ERR A filtered snapshot requires REPLCONF RDB-ONLY 1';
 
 /** PSYNC id offset: continues after byte `offset` - 1 of the history `id`, or begins with a snapshot. */
@@ -47,6 +48,8 @@ function synchronize(session: Session, wish: SyncWish | null, reply: ReplyWriter
   // a replica that is served already
   if (session.feed !== null) return;
   if (session.peer === null) return reply.error(FROM_MASTER);
+  // the stream would show changes before they are committed
+  if (session.server.raft !== null) return reply.error(WITH_RAFT);
   const { replication, control } = session.server;
   const options = optionsOf(session);
   if (replication.failover !== FAILOVER.none) return reply.error(FAILING_OVER);

@@ -122,6 +122,7 @@ export class WorkerPool {
     if (worker < access.owners.inService || this.connectionsOf(worker) > 0 || !this.sockets.letsThreadsEnd)
       return false;
     // it may load shards, or get a snapshot file to close
+    if (access.raft?.isIncomplete) return false;
     return (access.stateBits() & LOADING_BITS) === 0 && !fullSyncs.isRunning && !shutdown.hasBegun;
   }
 

@@ -1,0 +1,197 @@
+/**
+ * The server's data as the Raft thread uses it. This thread takes no latch, so a slow command cannot stop heartbeats. It cuts and commits in
+ * shared memory; worker 0 applies rounds (round-queue.ts), and the acceptor does the rest (region-tasks.ts).
+ */
+import { DOORBELL_WORDS, Doorbell } from '../../../native-free-shm/doorbell.ts';
+import { systemClock } from '../../env/clock.ts';
+import { JournalControl } from '../../journal/journal-control.ts';
+import type { JournalMemory } from '../../journal/journal-memory.ts';
+import type { DataPorts, RegionOutcome, RegionTask } from '../../messages/region-messages.ts';
+import type { Round, ShardRange } from '../../raft/core/raft-types.ts';
+import { RaftWords, type RegionDescription, type RegionWords, STATUS, TICKET } from '../../raft/raft-memory.ts';
+import type { Done, RegionData, RegionStatus } from '../../raft/region-ports.ts';
+import { RoundCutter } from '../../raft/round-cutter.ts';
+import { FIRST_WORKER, PROCESS, type SharedMemory } from '../../shard/shared-memory.ts';
+
+/** Under load a follower wakes its worker this seldom, not for each round. */
+const APPLY_GAP_MS = 4;
+/** A write that waits for room in a journal does not check again after it has registered. */
+const WAITERS_MS = 100;
+
+export class DataLink {
+  readonly journal: JournalMemory;
+  readonly control: JournalControl;
+  readonly ports: DataPorts;
+  private readonly raft: RaftWords;
+  /** By thread number. */
+  private readonly doorbells: Doorbell[];
+  private readonly expected = new Map<number, (outcome: RegionOutcome) => void>();
+  private lastId = 0;
+  private readonly timer = setInterval(() => this.ringWaiters(), WAITERS_MS);
+
+  constructor({ shared, journal }: { shared: SharedMemory; journal: JournalMemory }, ports: DataPorts) {
+    this.journal = journal;
+    this.control = new JournalControl(journal);
+    this.ports = ports;
+    this.raft = new RaftWords(shared.raft!);
+    const words = new Int32Array(shared.process);
+    this.doorbells = Array.from(
+      { length: FIRST_WORKER + shared.mostWorkers },
+      (_, thread) => new Doorbell(words, PROCESS.doorbells + thread * DOORBELL_WORDS),
+    );
+    for (const port of [ports.acceptor, ports.worker])
+      port.on('message', (outcome: RegionOutcome & { id: number }) => {
+        const take = this.expected.get(outcome.id)!;
+        if (outcome.heads === undefined) this.expected.delete(outcome.id);
+        take(outcome);
+      });
+  }
+
+  open(region: number, shards: ShardRange): RegionData {
+    return new LinkedRegion(this, this.raft.regions[region], shards);
+  }
+
+  /** Calls `wake` when workers have published records or taken tickets. */
+  listen(wake: () => void): void {
+    this.control.bell.listen(() => {
+      wake();
+      return false;
+    });
+  }
+
+  close(): void {
+    clearInterval(this.timer);
+    this.control.bell.close();
+    this.ports.acceptor.close();
+    this.ports.worker.close();
+  }
+
+  /** Returns the id for an order. */
+  expect(take: (outcome: RegionOutcome) => void): number {
+    this.expected.set(++this.lastId, take);
+    return this.lastId;
+  }
+
+  private readonly ring = (thread: number): void => this.doorbells[thread].ring();
+
+  ringWaiters(): void {
+    this.control.ringWaiters(this.ring);
+  }
+
+  ringWorkers(): void {
+    for (let thread = FIRST_WORKER; thread < this.doorbells.length; thread++) this.ring(thread);
+  }
+}
+
+function errorOf({ problem }: RegionOutcome): Error | null {
+  return problem === undefined ? null : new Error(problem);
+}
+
+class LinkedRegion implements RegionData {
+  private readonly link: DataLink;
+  private readonly words: RegionWords;
+  private shards: ShardRange;
+  /** Null: the data does not lead. */
+  private cutter: RoundCutter | null = null;
+  private description: RegionDescription | null = null;
+  private appliedAtMs = Number.NEGATIVE_INFINITY;
+
+  constructor(link: DataLink, words: RegionWords, shards: ShardRange) {
+    this.link = link;
+    this.words = words;
+    this.shards = shards;
+    this.ask({ kind: 'open' }, () => {});
+  }
+
+  private ask(task: RegionTask, take: (outcome: RegionOutcome) => void): void {
+    const { link, words, shards } = this;
+    link.ports.acceptor.postMessage({ ...task, id: link.expect(take), region: words.number, shards });
+  }
+
+  load(path: string | null, done: Done): void {
+    this.words.forgetData();
+    this.ask({ kind: 'load', path }, (outcome) => done(errorOf(outcome)));
+  }
+
+  apply(rounds: readonly Round[], done: Done): void {
+    const { link, words, shards } = this;
+    let length = 0;
+    const ends = rounds.map(({ bytes }) => (length += bytes.length));
+    const all = Buffer.allocUnsafeSlow(length);
+    for (const [i, { bytes }] of rounds.entries()) all.set(bytes, ends[i] - bytes.length);
+    const send = (): void => {
+      this.appliedAtMs = systemClock.steadyMs();
+      const id = link.expect((outcome) => done(errorOf(outcome)));
+      link.ports.worker.postMessage({ id, region: words.number, shards, bytes: all.buffer, ends }, [all.buffer]);
+    };
+    const delayMs = Math.floor(this.appliedAtMs + APPLY_GAP_MS - systemClock.steadyMs());
+    if (delayMs > 0) setTimeout(send, delayMs);
+    else send();
+  }
+
+  lead(done: () => void): void {
+    this.ask({ kind: 'lead' }, () => {
+      this.cutter = new RoundCutter(this.link.journal, this.shards);
+      done();
+      // commands have run before this answer came
+      this.link.control.ringJournalThread();
+    });
+  }
+
+  cut(index: number): Uint8Array | null {
+    return this.cutter!.cut(index, systemClock.wallMs());
+  }
+
+  committed(index: number): void {
+    const { status } = this.words;
+    status[STATUS.committed] = Math.max(status[STATUS.committed], index);
+    if (this.cutter?.commit(index)) this.link.ringWaiters();
+  }
+
+  pauseWrites(isPaused: boolean, done: () => void): void {
+    this.ask({ kind: isPaused ? 'pause' : 'resume' }, () => done());
+  }
+
+  depose(done: (needsRebuild: boolean) => void): void {
+    this.cutter = null;
+    this.ask({ kind: 'depose' }, ({ needsRebuild }) => done(needsRebuild === true));
+  }
+
+  save(path: string, begun: () => void, done: Done): void {
+    this.ask({ kind: 'save', path }, (outcome) => {
+      if (outcome.heads === undefined) done(errorOf(outcome));
+      else {
+        this.cutter?.fence(outcome.heads);
+        begun();
+      }
+      // for the records that were published meanwhile
+      this.link.control.ringJournalThread();
+    });
+  }
+
+  narrow(shards: ShardRange): void {
+    this.shards = shards;
+  }
+
+  indexReadTicket(): number {
+    return this.words.newestTicket(TICKET.index);
+  }
+
+  logReadTicket(): number {
+    return this.words.newestTicket(TICKET.log);
+  }
+
+  publish(status: RegionStatus): void {
+    const { words, description: last, link } = this;
+    const { role, disk, members } = status;
+    const isDescribed = last?.role === role && last.disk === disk && last.members === members;
+    const hasNewLeader = words.status[STATUS.leader] !== status.leader;
+    const hasConfirmed =
+      words.confirmedTicket(TICKET.index) !== status.indexReadsConfirmed ||
+      words.confirmedTicket(TICKET.log) !== status.logReadsConfirmed;
+    if (!isDescribed) words.description.write((this.description = { role, disk, members }));
+    words.store(status);
+    if (!isDescribed || hasNewLeader) link.ringWorkers();
+    else if (hasConfirmed) link.ringWaiters();
+  }
+}

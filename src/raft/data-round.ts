@@ -1,0 +1,47 @@
+/**
+ * The bytes of a round of the kind `data`. Numbers are little-endian.
+ *
+ *   version (1 byte) │ the leader's unix ms (Float64) │ part │ part …          parts ascend by shard
+ *   part:  shard (2 bytes) │ length (4 bytes) │ records as RESP commands       each part begins in database 0
+ */
+
+const VERSION = 1;
+export const ROUND_HEAD_BYTES = 9;
+export const PART_HEAD_BYTES = 6;
+
+export interface RoundPart {
+  readonly shard: number;
+  readonly records: Buffer;
+}
+
+/** A committed round cannot be applied. The node must stop, because later rounds build on it. */
+export class BadRoundError extends Error {}
+
+/** Returns the position behind the head. */
+export function writeRoundHead(round: Buffer, nowMs: number): number {
+  round[0] = VERSION;
+  return round.writeDoubleLE(nowMs, 1);
+}
+
+/** Returns the position of the part's records. */
+export function writePartHead(round: Buffer, at: number, shard: number, length: number): number {
+  return round.writeUInt32LE(length, round.writeUInt16LE(shard, at));
+}
+
+export function timeOfRound(round: Buffer): number {
+  return round.readDoubleLE(1);
+}
+
+export function partsOfRound(round: Buffer): RoundPart[] {
+  if (round.length < ROUND_HEAD_BYTES || round[0] !== VERSION) throw new BadRoundError('a round has an unknown format');
+  const parts: RoundPart[] = [];
+  for (let at = ROUND_HEAD_BYTES, last = -1; at < round.length; ) {
+    const start = at + PART_HEAD_BYTES;
+    const end = start > round.length ? start : start + round.readUInt32LE(at + 2);
+    if (end > round.length || round.readUInt16LE(at) <= last) throw new BadRoundError('a round has a damaged part');
+    last = round.readUInt16LE(at);
+    parts.push({ shard: last, records: round.subarray(start, end) });
+    at = end;
+  }
+  return parts;
+}
