@@ -11,7 +11,7 @@ import type { SecureContext, TLSSocket } from 'node:tls';
 import type { SettingsStore } from '../admin/settings-store.ts';
 import type { Host, Timer } from '../env/host.ts';
 import { addressText } from './socket-adoption.ts';
-import { tlsLibrary } from './tls-library.ts';
+import { certificateError, tlsLibrary } from './tls-library.ts';
 import type { TlsStore } from './tls-store.ts';
 
 /** One iteration starts handshakes for this long, and at least one. */
@@ -147,8 +147,7 @@ export class TlsHandshakes {
   private refusalOf(socket: TLSSocket): string | null {
     const mode = this.parts.settings.text('tls-auth-clients');
     if (mode === 'no') return null;
-    const { ssl } = socket as unknown as { ssl: { verifyError(): Error | null } };
-    const error = ssl.verifyError();
+    const error = certificateError(socket);
     if (!error) return null;
     const hasCertificate = Object.keys(socket.getPeerCertificate()).length > 0;
     return hasCertificate || mode === 'yes' ? `certificate verify failed: ${error.message}` : null;

@@ -47,8 +47,7 @@ export class PeerPort {
     if (strangers.size >= MOST_STRANGERS && strangers.delete(oldest)) oldest.destroy();
     strangers.add(socket);
     socket.on('error', () => {}).on('close', () => strangers.delete(socket));
-    this.transport.accept(socket, (stream) => {
-      const frames = new FrameSocket(stream, LONG_PATIENCE_MS);
+      const frames = new FrameSocket(this.transport.accept(socket), LONG_PATIENCE_MS);
       answerGreeting(frames, this.own).then(
         (hello) => {
           strangers.delete(socket);
@@ -60,6 +59,5 @@ export class PeerPort {
           frames.close();
         },
       );
-    });
   }
 }

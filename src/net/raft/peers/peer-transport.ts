@@ -1,30 +1,34 @@
 /** TCP or, with `tls-cluster`, TLS between members. */
 import net from 'node:net';
-import type tls from 'node:tls';
 import type { SettingsStore } from '../../../admin/settings-store.ts';
-import { tlsLibrary } from '../../tls-library.ts';
+import { certificateError, tlsLibrary } from '../../tls-library.ts';
 import { readClientMaterial, readTlsMaterial } from '../../tls-material.ts';
 
 export interface Transport {
   connect(host: string, port: number): net.Socket;
-  /** `use` may not be called at all, if the other side fails. */
-  accept(socket: net.Socket, use: (socket: net.Socket) => void): void;
+  /** Returns the socket to use in place of an accepted one. */
+  accept(socket: net.Socket): net.Socket;
 }
 
 export const PLAIN_TRANSPORT: Transport = {
   connect: (host, port) => net.connect({ host, port }),
-  accept: (socket, use) => use(socket),
+  accept: (socket) => socket,
 };
 
 /** Reads the certificates now. Throws TlsSettingsError. */
 export function transportOf(settings: SettingsStore): Transport {
   if (!settings.flag('tls-cluster')) return PLAIN_TRANSPORT;
-  const library = tlsLibrary();
-  const server = library.createSecureContext(readTlsMaterial(settings));
-  const client = library.createSecureContext(readClientMaterial(settings));
+  const tls = tlsLibrary();
+  const server = tls.createSecureContext(readTlsMaterial(settings));
+  const client = tls.createSecureContext(readClientMaterial(settings));
   return {
     // as in Redis, the authority counts, not the name in the certificate
-    connect: (host, port) => library.connect({ host, port, secureContext: client, checkServerIdentity: () => undefined }),
-    accept: (socket, use) => use(new library.TLSSocket(socket, { isServer: true, secureContext: server })),
+    connect: (host, port) => tls.connect({ host, port, secureContext: client, checkServerIdentity: () => undefined }),
+    accept(raw) {
+      const socket = new tls.TLSSocket(raw, { isServer: true, secureContext: server, requestCert: true });
+      // after the handshake, Node.js reports errors only by this event
+      socket.on('_tlsError', () => socket.destroy());
+      return socket.once('secure', () => certificateError(socket) && socket.destroy());
+    },
   };
 }

@@ -1,0 +1,81 @@
+/** Raft as the acceptor sees it: starts the Raft thread, passes requests to it, and stops it. */
+import { Worker } from 'node:worker_threads';
+import { pause } from '../../../env/pauses.ts';
+import type { NodeIdentity } from '../../../raft/store/node-identity.ts';
+import { moduleUrl } from '../../../threads/module-url.ts';
+import type { Acceptor } from '../../acceptor.ts';
+import { RegionTasks } from '../region-tasks.ts';
+import type { FromRaftThread, RaftThreadData, ThreadRequest, ToRaftThread } from './raft-thread-messages.ts';
+
+/** A disk that hangs must not hold up the shutdown: all that was acknowledged is stored. */
+const SHUTDOWN_STEP_MS = 10_000;
+
+export class RaftNode {
+  readonly identity: NodeIdentity;
+  /** It makes a new group, with the data that the directory has. */
+  readonly founds: boolean;
+  private readonly folder: string;
+  private readonly waiting = new Map<number, (reply: string) => void>();
+  private thread: Worker | null = null;
+  private isOpen = false;
+  private isStopping = false;
+  private requests = 0;
+
+  constructor(folder: string, identity: NodeIdentity, founds: boolean) {
+    this.folder = folder;
+    this.identity = identity;
+    this.founds = founds;
+  }
+
+  /** The workers run, and have loaded the data of a founder. */
+  async start(acceptor: Acceptor): Promise<void> {
+    const { memory, settings, startup, supervisor } = acceptor;
+    const { folder } = this;
+    const shards = memory.shared.shards.length;
+    if (settings.number('raft-regions') > shards)
+      startup.fatal(`raft-regions is more than the ${shards} shards. A new group takes their number from --shards.`);
+    const tasks = new RegionTasks(acceptor);
+    const { ports } = tasks;
+    const founding = this.founds ? { data: await this.saveOldData(tasks, acceptor) } : null;
+    const identity = { ...this.identity, group: { ...this.identity.group, shards } };
+    this.thread = new Worker(moduleUrl('../../../../workers/raft', import.meta.url, import.meta.filename), {
+      ...{ name: 'skein-raft', trackUnmanagedFds: false, transferList: Object.values(ports) },
+      workerData: { memory, ports, folder, identity, founding } satisfies RaftThreadData,
+    });
+    supervisor.watch(this.thread, 'the Raft thread', () => this.isStopping);
+    this.thread.on('message', (message: FromRaftThread) => this.onMessage(message, acceptor));
+    await this.send({ kind: 'start' });
+    this.isOpen = true;
+  }
+
+  private async saveOldData(tasks: RegionTasks, { log, startup }: Acceptor): Promise<string | null> {
+    const path = `${this.folder}/first-data.rdb`;
+    const failed = ({ message }: Error) => startup.fatal(`The data cannot be written for the new group: ${message}`);
+    if (!(await tasks.saveOldData(path).catch(failed))) return null;
+    log.line('notice', 'The new group begins with the data of this directory. Its old files are not used again.');
+    return path;
+  }
+
+  async ask(request: ThreadRequest): Promise<string> {
+    return this.isOpen ? this.send(request) : '-LOADING Raft is not running yet\r\n';
+  }
+
+  /** A step of the shutdown, see ThreadRequest. */
+  async shutdownStep(kind: 'retire' | 'resume' | 'stop'): Promise<void> {
+    this.isStopping ||= kind === 'stop';
+    await Promise.race([this.ask({ kind }), pause(SHUTDOWN_STEP_MS)]);
+  }
+
+  private send(request: ThreadRequest): Promise<string> {
+    const id = ++this.requests;
+    this.thread!.postMessage({ id, request } satisfies ToRaftThread);
+    return new Promise((resolve) => this.waiting.set(id, resolve));
+  }
+
+  private onMessage(message: FromRaftThread, { log, startup }: Acceptor): void {
+    if (message.kind === 'log') return log.line(message.level, message.text);
+    if (message.kind === 'fatal') return startup.fatal(message.text);
+    this.waiting.get(message.id)!(message.reply);
+    this.waiting.delete(message.id);
+  }
+}

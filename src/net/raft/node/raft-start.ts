@@ -1,0 +1,126 @@
+/** What a member must know before the shared memory is created: who it is, and the facts of its group. */
+import { chmodSync } from 'node:fs';
+import { resolve } from 'node:path';
+import type { LoadedSettings } from '../../../admin/settings-parser.ts';
+import { raftFolder } from '../../../admin/settings-raft.ts';
+import { SettingsStore } from '../../../admin/settings-store.ts';
+import { settingByName } from '../../../admin/settings-table.ts';
+import { placeOf } from '../../../data-set/data-directory.ts';
+import { claimFolder } from '../../../data-set/folder-claim.ts';
+import { systemFiles } from '../../../env/files.ts';
+import type { Host } from '../../../env/host.ts';
+import { random32, randomHex } from '../../../env/random.ts';
+import { TOP_MANIFEST } from '../../../persistence/data-set.ts';
+import { findRedisJournal } from '../../../persistence/redis-files.ts';
+import {
+  type GroupFacts,
+  type NodeIdentity,
+  prepareNewFolder,
+  readIdentity,
+  writeIdentity,
+} from '../../../raft/store/node-identity.ts';
+import { listenTcp } from '../../listener.ts';
+import { Startup } from '../../startup.ts';
+import { TlsSettingsError } from '../../tls-material.ts';
+import { joinGroup, RaftStartError } from './group-join.ts';
+import { clientPortSetting, listenOptions, raftPort } from './own-address.ts';
+import { RaftNode } from './raft-node.ts';
+
+const FOUNDER = 1;
+
+/** Returns the node, and the settings with what its group has fixed. Ends the server if it cannot be a member. */
+export async function prepareRaft(given: LoadedSettings, host: Host): Promise<{ loaded: LoadedSettings; raft: RaftNode }> {
+  const settings = new SettingsStore(SettingsStore.create(given.values));
+  const startup = new Startup(settings, host);
+  const startedIn = process.cwd();
+  // the paths of certificates may be relative to it
+  startup.enterDirectory(given.configFile === '');
+  try {
+    const raft = await findNode(given, settings, host, (text) => startup.log.line('notice', text));
+    const values = new Map([...given.values, ...fixedSettings(raft.identity.group)]);
+    host.enterDirectory(startedIn);
+    return { loaded: { ...given, values }, raft };
+  } catch (error) {
+    if (error instanceof RaftStartError || error instanceof TlsSettingsError) startup.fatal(error.message);
+    return startup.fail('Raft cannot start', error);
+  }
+}
+
+async function findNode(
+  given: LoadedSettings,
+  settings: SettingsStore,
+  host: Host,
+  log: (text: string) => void,
+): Promise<RaftNode> {
+  const folder = raftFolder(settings.path('dir'));
+  const problem = conflictOf(settings) ?? claimFolder({ ...placeOf(settings), folder }, host);
+  if (problem !== null) throw new RaftStartError(problem);
+  // before the group hears of this node
+  await probePort(settings, clientPortSetting(settings), settings.number(clientPortSetting(settings)));
+  await probePort(settings, 'raft-port', raftPort(settings));
+  const stored = readIdentity(systemFiles, folder);
+  if (stored !== null) {
+    checkFit(given, stored.group);
+    return new RaftNode(folder, stored, false);
+  }
+  const founds = settings.text('raft-join') === '';
+  if (!founds) refuseOldData(settings);
+  prepareNewFolder(systemFiles, folder);
+  // the identity has the secret of the group
+  chmodSync(folder, 0o700);
+  if (founds) return new RaftNode(folder, newIdentity(settings), true);
+  const identity = { ...(await joinGroup(settings, (group) => checkFit(given, group), log)), salt: random32() };
+  writeIdentity(systemFiles, folder, identity);
+  return new RaftNode(folder, identity, false);
+}
+
+function conflictOf(settings: SettingsStore): string | null {
+  if (settings.text('replicaof') !== '') return 'The settings raft and replicaof exclude each other';
+  if (settings.flag('cluster-ports')) return 'The settings raft and cluster-ports exclude each other';
+  if (settings.number(clientPortSetting(settings)) === 0) return 'Raft needs port, or tls-port with tls-cluster yes';
+  return raftPort(settings) > 65535 ? 'The port is too high for the default of raft-port. Set raft-port.' : null;
+}
+
+async function probePort(settings: SettingsStore, name: string, port: number): Promise<void> {
+  try {
+    for (const server of await listenTcp(listenOptions(settings, port), (socket) => socket.destroy(), () => {}))
+      server.close();
+  } catch (error) {
+    const { message } = error as Error;
+    throw new RaftStartError(`Failed listening on port ${port}: ${message}. Choose another port with --${name}.`);
+  }
+}
+
+function refuseOldData(settings: SettingsStore): void {
+  const place = placeOf(settings);
+  const paths = [`${place.folder}/${TOP_MANIFEST}`, resolve(place.parent, settings.path('dbfilename'))];
+  const found = paths.find(systemFiles.exists) ?? findRedisJournal(place)?.what;
+  if (found === undefined) return;
+  throw new RaftStartError(
+    `A node that joins gets the data of its group, but there is other data: ${found}. Choose another dir, or move it away. ` +
+      'To make a new group with this data, use --raft yes in place of --raft-join.',
+  );
+}
+
+/** The number of shards may still be 0: `RaftNode.start` knows it. */
+function newIdentity(settings: SettingsStore): NodeIdentity {
+  const group: GroupFacts = {
+    ...{ id: randomHex(16), secret: randomHex(32), hashKey: [random32() | 0, random32() | 0] },
+    ...{ shards: settings.number('shards'), databases: settings.number('databases') },
+    electionMs: settings.number('raft-election-timeout'),
+  };
+  return { group, node: FOUNDER, salt: random32() };
+}
+
+function fixedSettings({ shards, databases, electionMs }: GroupFacts) {
+  return [['shards', shards], ['databases', databases], ['raft-election-timeout', electionMs]] as const;
+}
+
+/** Settings that are left at their defaults follow the group. Others must agree with it. */
+function checkFit({ values }: LoadedSettings, group: GroupFacts): void {
+  for (const [name, fixed] of fixedSettings(group)) {
+    const value = values.get(name);
+    if (value !== fixed && value !== settingByName(name)!.defaultValue)
+      throw new RaftStartError(`The group was made with ${name} ${fixed}, but the setting says ${value}. Remove it.`);
+  }
+}
