@@ -22,6 +22,7 @@ const ENTRIES = [
   ['workers/journal', 'workers/sync-lane'],
   ['workers/background'],
   ['workers/load'],
+  ['workers/raft'],
 ];
 
 /**

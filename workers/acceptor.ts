@@ -14,5 +14,8 @@ export async function startServer(args: readonly string[]): Promise<void> {
   const workers = Array.from({ length }, (_, worker) => startWorkerThread(worker));
   // loaded only now: the workers have twice as many modules to load
   const { Acceptor } = await import('../src/net/acceptor.ts');
-  await new Acceptor(start, workers, processHost).run();
+  if (start.values.get('raft') === 0) return new Acceptor(start, workers, processHost).run();
+  const { prepareRaft } = await import('../src/net/raft/node/raft-start.ts');
+  const { loaded, raft } = await prepareRaft(start, processHost);
+  await new Acceptor(loaded, workers, processHost, raft).run();
 }

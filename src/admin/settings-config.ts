@@ -1,5 +1,6 @@
 /** CONFIG GET and CONFIG SET without their replies. Names, values and errors are byte strings. */
 
+import { FIXED_WITH_RAFT } from './settings-raft.ts';
 import type { Setting } from './setting.ts';
 import { missingFeatureOf, valueWords } from './setting.ts';
 import type { SettingValue } from './settings-codec.ts';
@@ -100,7 +101,7 @@ export function configSet(
         first: true,
         directory: context.directory,
       });
-      const problem = value instanceof Refusal ? value.reason : missingFeatureOf(setting, value);
+      const problem = value instanceof Refusal ? value.reason : refusalOf(store, setting, value);
       if (problem !== null || value instanceof Refusal) {
         error = failed(name, problem ?? '');
         return null;
@@ -115,6 +116,14 @@ export function configSet(
   if (error !== null) return error;
   if (!fits) return failed(wanted[0].name, 'the texts of all settings together are too long');
   return applyAll(store, before, names, context);
+}
+
+/** Why a valid value is refused, or null. */
+function refusalOf(store: SettingsStore, setting: KnownSetting, value: SettingValue): string | null {
+  const { name } = setting;
+  const isFixed = store.flag('raft') && FIXED_WITH_RAFT.includes(name) && value !== store.value(name);
+  if (isFixed) return 'a member of a Raft group cannot change it';
+  return missingFeatureOf(setting, value);
 }
 
 /** Finds the settings of all pairs. Returns the first error instead, if there is one. */

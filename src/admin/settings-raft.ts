@@ -1,4 +1,5 @@
 /** Settings for Raft. RAFT.md is the guide. */
+import { resolve } from 'node:path';
 import { choice, integer, LONG_MAX, size, text, yesNo } from './setting.ts';
 
 const AT_START = { atStart: true, implemented: true };
@@ -11,6 +12,13 @@ export function splitAddress(address: string): { host: string; port: number } | 
   return match === null || port < 1 || port > 65535 ? null : { host: match[1] ?? match[2], port };
 }
 
+export function raftFolder(dir: string): string {
+  return resolve(dir, 'raft');
+}
+
+/** CONFIG SET refuses them on a member. */
+export const FIXED_WITH_RAFT: readonly string[] = ['appendonly', 'tls-cluster'];
+
 function checkMember(value: string): string | null {
   return value === '' || splitAddress(value) !== null ? null : 'argument must be host:port';
 }
@@ -22,7 +30,7 @@ export const RAFT_SETTINGS = [
     check: checkMember,
   }),
   integer('raft-port', 0, 0, 65535, 'TCP port for the other members. 0 = port + 10000.', AT_START),
-  integer('raft-regions', 1, 1, 64, 'Regions of a new group. Each has its own shards, log and leader.', AT_START),
+  integer('raft-regions', 1, 1, 64, 'Leaders split regions until there are this many. Each has its own shards and log.', ANY_TIME),
   integer(
     'raft-election-timeout',
     600,

@@ -163,7 +163,7 @@ export const REPLICATION_SETTINGS = [
     ANNOUNCED,
   ),
   integer('cluster-announce-tls-port', 0, 0, 65535, 'As cluster-announce-port, for tls-port.', ANNOUNCED),
-  integer('cluster-announce-bus-port', 0, 0, 65535, 'Port of the bus that the node reports. 0 = its real port.'),
+  integer('cluster-announce-bus-port', 0, 0, 65535, 'The port by which other members reach raft-port. 0 = the real port.', ANNOUNCED),
   choice(
     'cluster-preferred-endpoint-type',
     ['ip', 'hostname', 'unknown-endpoint'],

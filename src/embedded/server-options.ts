@@ -40,6 +40,8 @@ export function settingsOf(options: ServerSettings): LoadedSettings {
       values.set(setting.name, parse(setting, value, values));
       if (given === options) places.set(setting.name, [`option ${name}`]);
     }
+  if (values.get('raft') === 1 || values.get('raft-join') !== '')
+    throw new TypeError('An embedded server cannot be a member of a Raft group: start it as a process');
   const keepsFiles = values.get('appendonly') === 1 || values.get('save') !== '';
   if (keepsFiles && !places.has('dir')) throw new TypeError('The settings appendonly and save need the setting dir');
   const isImplemented = ({ name, implemented, defaultValue }: Setting<SettingName>): boolean =>

@@ -5,7 +5,7 @@ export type RaftRequest =
   | { kind: 'join' }
   /** CLUSTER FORGET, at any member. The reply comes when the node has left all regions. */
   | { kind: 'forget'; node: number }
-  /** CLUSTER FAILOVER: this node becomes the leader of all regions. The reply comes when it is. */
+  /** CLUSTER FAILOVER: this node becomes the leader. The reply comes when it is. */
   | { kind: 'failover' }
   /** SENTINEL FAILOVER: another node than the present one becomes the leader. */
   | { kind: 'hand-over' }

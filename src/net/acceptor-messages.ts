@@ -53,6 +53,7 @@ export function acceptorHandlers(acceptor: Acceptor): MessageHandlers<FromWorker
       await (message.order === null ? acceptor.failover.abort() : acceptor.failover.start(message.order));
       answer(message)('+OK\r\n');
     },
+    raft: async (message) => answer(message)(await acceptor.raft!.ask(message.request)),
     'handed-over': ({ problem }) => acceptor.failover.answered(problem),
     'begin-sync': (order) => new SyncRun(acceptor, order).run(),
     'replicas-changed': () => {

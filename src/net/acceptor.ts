@@ -1,5 +1,6 @@
 /** The main thread: creates the shared memory, starts the other threads, loads the data, and gives connections to the workers. */
 
+import type { RaftNode } from './raft/node/raft-node.ts';
 import { unlinkSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { Counters } from '../../native-free-shm/counters.ts';
@@ -102,14 +103,17 @@ export class Acceptor {
   readonly role: ReplicaRole;
   readonly replicaWatch: ReplicaWatch;
   readonly failover: Failover;
+  /** Null: Raft is off. */
+  readonly raft: RaftNode | null;
   private readonly saves: Float64Array;
   /** The highest thread number, that of the journal thread. */
   private readonly threads: number;
   private readonly startedMs: number;
 
   /** `workerLinks`: load their modules already, and wait for their memory. */
-  constructor(loaded: LoadedSettings, workerLinks: readonly WorkerLink[], host: Host) {
+  constructor(loaded: LoadedSettings, workerLinks: readonly WorkerLink[], host: Host, raft: RaftNode | null = null) {
     this.host = host;
+    this.raft = raft;
     this.startedMs = host.clock.wallMs();
     this.loaded = loaded;
     const settingsMemory = SettingsStore.create(
@@ -121,11 +125,13 @@ export class Acceptor {
     const log = (this.log = startup.log);
     startup.enterDirectory(loaded.configFile === '');
     const dataDirectory = (this.dataDirectory = new DataDirectory(settings, log, host));
+    if (raft === null) startup.refuseRaftFolder();
+    else dataDirectory.skipsFiles = !raft.founds;
     const wanted = settings.number('shards');
     const shards = startup.step(CANNOT_LOAD, () => dataDirectory.open(wanted || availableParallelism(), wanted !== 0));
     this.firstWorkers = workerLinks;
     const memory = (this.memory = startup.step('The shared memory cannot be reserved', () =>
-      createProcessMemory(settings, settingsMemory, workerLinks.length, shards, this.startedMs, host.mostShardBytes),
+      createProcessMemory(settings, settingsMemory, workerLinks.length, shards, this.startedMs, host.mostShardBytes, raft?.identity.group.hashKey),
     ));
     const { shared, journal } = memory;
     const workers = shared.mostWorkers;
@@ -163,7 +169,7 @@ export class Acceptor {
     this.clientPause = new ClientPause(access, () => access.ringWorkers(), host);
     this.stream = new StreamLog(memory.replication, (worker) => access.ringWorker(worker));
     this.shutdown = new Shutdown({
-      ...{ host, log, settings, access, journal, supervisor },
+      ...{ host, log, settings, access, journal, supervisor, raft },
       replicas: new ShutdownWait({ host, settings, log, stream: this.stream, clientPause: this.clientPause }),
       isBusy: () => runningScripts.isBusy(settings.number('busy-reply-threshold'), host.clock.steadyMs()),
       hasJournalThread: () => this.journalThreads.startIfNeeded(),
@@ -263,6 +269,7 @@ export class Acceptor {
     const problem = switchRules({ access, memory: this.memory.journal }, settings.text('durability-rule'));
     if (problem !== null) startup.fatal(`The durability rules cannot be put in force: ${problem}`);
     switchMemoryRules(access, settings.text('memory-rule'));
+    await this.raft?.start(this);
     await this.replicaWatch.countGoodReplicas(host.clock.wallMs());
     await underAllLatchesSoon(access, () => {
       resumeHistory(this);

@@ -47,11 +47,11 @@ export function createProcessMemory(
   shards: number,
   startedMs: number,
   mostShardBytes: number,
+  hashKey: [number, number] = [random32() | 0, random32() | 0],
 ): ProcessMemory {
   const workers = mostWorkers(settings.number('max-workers'), firstWorkers);
   const arenaBytes = Math.min(arenaRoom(totalmem()), mostShardBytes);
   const databases = settings.number('databases');
-  const hashKey: [number, number] = [random32() | 0, random32() | 0];
   return {
     // a replica loads the snapshot of its master into hidden databases
     shared: createSharedMemory({

@@ -1,7 +1,7 @@
 /**
  * How the process ends.
  *
- *   clean      SHUTDOWN or a signal: replicas catch up ─► writes refused ─► snapshot, if wanted ─► no new connections ─► workers send
+ *   clean      SHUTDOWN or a signal: replicas catch up, a Raft leader hands over ─► writes refused ─► snapshot, if wanted ─► no new connections ─► workers send
  *              pending replies to other workers, then to their own clients ─► journals sealed ─► exit 0
  *   at once    while the data is loaded ─► exit 0, the files stay unchanged       while a slow script runs ─► exit 0, its changes are lost
  *              a second signal ─► published records written ─► exit 1
@@ -11,6 +11,7 @@
  * Invariant 2: the acceptor's event loop runs during a shutdown, so signals and deaths of threads are noticed.
  */
 
+import type { RaftNode } from './raft/node/raft-node.ts';
 import { rmSync } from 'node:fs';
 import type { Log } from '../admin/log.ts';
 import { SHUTDOWN_WORDS } from '../admin/settings-process.ts';
@@ -46,6 +47,7 @@ export interface ShutdownParts {
   supervisor: Supervisor;
   manager: ServiceManager;
   replicas: ShutdownWait;
+  raft: RaftNode | null;
   /** True if a slow script runs. */
   isBusy: () => boolean;
   /** Starts the journal thread if there is a journal since a moment ago. False: there never was one. */
@@ -148,11 +150,13 @@ export class Shutdown {
     this.refusals.push(refuse);
     log.line('warning', 'User requested shutdown...');
     if (!request.now && !(await replicas.wait())) return this.goOn();
+    if (!request.now) await this.parts.raft?.shutdownStep('retire');
     this.parts.manager.send('STOPPING=1\n');
     await underAllLatchesSoon(access, () => access.setState(STATE.shuttingDown, true));
     await this.parts.stopSaving();
     if (!(await this.saved(request))) return this.goOn();
     this.parts.stopListening();
+    await this.parts.raft?.shutdownStep('stop');
     await this.quiesce();
     supervisor.broadcast({ kind: 'stop', now: request.now || this.forced });
     await supervisor.allStopped();
@@ -171,6 +175,7 @@ export class Shutdown {
     this.begun = this.forced = false;
     this.signalledMs = Number.NEGATIVE_INFINITY;
     this.parts.replicas.release();
+    this.parts.raft?.shutdownStep('resume');
     for (const refuse of this.refusals.splice(0)) refuse(REFUSED);
   }
 

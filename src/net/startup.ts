@@ -1,5 +1,6 @@
 /** The process before it serves: log, working directory, pid file, and the end of a start that fails. */
-import { writeFileSync } from 'node:fs';
+import { raftFolder } from '../admin/settings-raft.ts';
+import { existsSync, writeFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { Log } from '../admin/log.ts';
 import type { SettingsStore } from '../admin/settings-store.ts';
@@ -50,6 +51,16 @@ export class Startup {
     } catch (error) {
       this.fatal(`Can't chdir to '${dir}': ${(error as Error).message}. Choose a directory with --dir.`);
     }
+  }
+
+  /** Without Raft, the server would ignore the data of the group. */
+  refuseRaftFolder(): void {
+    const folder = raftFolder(this.settings.path('dir'));
+    if (!existsSync(`${folder}/identity`)) return;
+    this.fatal(
+      `${folder} has the data of a Raft group: start with --raft yes. ` +
+        'To use the data without Raft, run SAVE on the leader, and copy its dump.rdb into an empty directory.',
+    );
   }
 
   writePidFile(): void {

@@ -15,7 +15,8 @@ export class Regions implements RegionFamily {
   private readonly byNumber: (Region | undefined)[] = [];
   /** By region: no new attempt in this term before this time. */
   private readonly delays = new Map<Region, { term: number; untilMs: number }>();
-  private isRetiring = false;
+  /** A shutdown that fails takes it back. */
+  isRetiring = false;
 
   constructor(host: RegionHost) {
     this.host = host;

@@ -94,7 +94,7 @@ export class Supervisor {
   }
 
   /** Reports the death of a thread at any time, even during a shutdown. */
-  private watch(worker: WorkerLink, name: string, mayEnd: () => boolean): void {
+  watch(worker: WorkerLink, name: string, mayEnd: () => boolean): void {
     worker.on('error', (error: unknown) => this.parts.onDeath(`${name} failed: ${stackOf(error)}`));
     worker.on('exit', (code) => {
       if (code !== 0 || !mayEnd()) this.parts.onDeath(`${name} ended with code ${code}`);

@@ -1,12 +1,13 @@
 /** The folder of a region: its vote, its log and its snapshot. FORMATS.md describes the files. */
+import { dirname } from 'node:path';
 import { closeQuietly, type Files, OPEN, removeQuietly, writeSynced } from '../../env/files.ts';
 import type { Round, SnapshotHead, Vote } from '../core/raft-types.ts';
 import type { Done, RegionStore, StoredSnapshot } from '../region-ports.ts';
 import { checkedJson, readCheckedJson } from './checked-json.ts';
-import { regionFolder } from './node-identity.ts';
+import { IDENTITY_FILE, regionFolder } from './node-identity.ts';
 import { type LogParts, SegmentLog } from './segment-log.ts';
 import { damage, once } from './store-disk.ts';
-import { VoteFile } from './vote-file.ts';
+import { readVote, VoteFile } from './vote-file.ts';
 
 /** Names the snapshot that counts. */
 const HEAD_FILE = 'head';
@@ -30,7 +31,7 @@ export function readSnapshot(files: Files, folder: string): StoredSnapshot | nul
 }
 
 /** After a crash the folder is complete, or does not exist. */
-function createFolder({ disk: { files }, folder }: StoreParts, region: number, fill: (making: string) => void): void {
+function createFolder(files: Files, folder: string, region: number, fill: (making: string) => void): void {
   const making = `${regionFolder(folder, region)}.making`;
   files.removeFolder(making);
   files.makeFolder(making);
@@ -39,6 +40,22 @@ function createFolder({ disk: { files }, folder }: StoreParts, region: number, f
   files.syncFolder(making);
   files.rename(making, regionFolder(folder, region));
   once(() => files.syncFolder(folder));
+}
+
+function createEmptyFolder(files: Files, folder: string, region: number): void {
+  createFolder(files, folder, region, (making) => SegmentLog.create(files, making));
+}
+
+/** For a node without an identity: removes what an interrupted first start has left. Throws DamageError if the node has been a member. */
+export function prepareNewFolder(files: Files, folder: string): void {
+  const first = regionFolder(folder, 0);
+  if (files.exists(first)) {
+    if (readVote(files, first).vote.term > 0) throw damage(`${folder}/${IDENTITY_FILE}`, 0, 'the file is missing');
+    files.rename(first, `${first}.making`);
+  }
+  files.makeFolder(folder);
+  files.syncFolder(dirname(folder));
+  createEmptyFolder(files, folder, 0);
 }
 
 export class FileStore implements RegionStore {
@@ -56,7 +73,7 @@ export class FileStore implements RegionStore {
     const files = (this.files = parts.disk.files);
     const folder = (this.folder = regionFolder(parts.folder, region));
     this.parts = parts;
-    if (!files.exists(folder)) createFolder(parts, region, (making) => SegmentLog.create(parts.disk, making));
+    if (!files.exists(folder)) createEmptyFolder(files, parts.folder, region);
     // a killed process may have left names that are not durable yet
     files.syncFolder(parts.folder);
     files.syncFolder(folder);
@@ -129,7 +146,7 @@ export class FileStore implements RegionStore {
 
   fork(region: number, index: number): void {
     const { parts, snapshot } = this;
-    createFolder(parts, region, (making) => {
+    createFolder(this.files, parts.folder, region, (making) => {
       this.log.copyTo(making, index);
       if (snapshot === null) return;
       parts.disk.link(snapshot.path, snapshotPath(making, snapshot.head));

@@ -1,4 +1,6 @@
 /** The folder of a node, and the file that says who the node is. The file is written once, as the last step of the first start. */
+import { random32 } from '../../env/random.ts';
+import { damage } from './store-disk.ts';
 import { type Files, replaceFile } from '../../env/files.ts';
 import { UnknownDataError } from '../../persistence/damage.ts';
 import type { NodeId } from '../core/raft-types.ts';
@@ -15,7 +17,7 @@ export interface GroupFacts {
   readonly secret: string;
   readonly shards: number;
   readonly databases: number;
-  readonly hashKey: readonly [number, number];
+  readonly hashKey: [number, number];
   readonly electionMs: number;
 }
 
@@ -24,6 +26,10 @@ export interface NodeIdentity {
   readonly node: NodeId;
   /** Begins the checksums of the log, so that no client can write a value that looks like a round. */
   readonly salt: number;
+}
+
+export function newNodeId(): NodeId {
+  return 1 + (random32() % (2 ** 31 - 1));
 }
 
 /** Null: the node has none yet. Throws DamageError. */
@@ -44,8 +50,9 @@ export function regionFolder(folder: string, region: number): string {
   return `${folder}/region-${region}`;
 }
 
-/** The regions that have a folder, ascending. */
+/** The regions that have a folder, ascending. Throws DamageError. */
 export function storedRegions(files: Files, folder: string): number[] {
+  if (!files.exists(regionFolder(folder, 0))) throw damage(regionFolder(folder, 0), 0, 'the folder is missing');
   const names = files.list(folder).filter((name) => /^region-\d+$/.test(name));
   return names.map((name) => Number(name.slice('region-'.length))).sort((a, b) => a - b);
 }

@@ -5,7 +5,7 @@
  * Invariant 2: when a write begins, the disk has only zeros or a seal behind the last round. So a dropped round cannot come back.
  * Invariant 3: a segment never changes again once a later one begins with a committed round, or just behind one. So regions can share it.
  */
-import { closeQuietly, OPEN, removeQuietly, writeAllParts, writeSynced } from '../../env/files.ts';
+import { closeQuietly, type Files, OPEN, removeQuietly, writeAllParts, writeSynced } from '../../env/files.ts';
 import type { Round } from '../core/raft-types.ts';
 import type { Done } from '../region-ports.ts';
 import { readRange, Segment, scanLog } from './log-scan.ts';
@@ -35,8 +35,8 @@ export class SegmentLog {
   private isNameDurable = true;
   private needsSeal = true;
 
-  static create(disk: StoreDisk, folder: string): void {
-    writeSynced(disk.files, `${folder}/${new Segment(1).name}`, ZEROS.subarray(0, HEADER_BYTES));
+  static create(files: Files, folder: string): void {
+    writeSynced(files, `${folder}/${new Segment(1).name}`, ZEROS.subarray(0, HEADER_BYTES));
   }
 
   /** Cuts off a torn end. Throws DamageError. */

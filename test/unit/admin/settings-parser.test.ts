@@ -176,8 +176,6 @@ describe('loadSettings', () => {
   });
 
   test.each([
-    ['tls-cluster yes', 'cluster'],
-    ['tls-cluster yes', 'cluster'],
     ['cluster-enabled yes', 'cluster'],
     ['socket-mark-id 7', 'marks'],
     ['aof-timestamp-enabled yes', 'times'],
@@ -198,7 +196,7 @@ describe('loadSettings', () => {
       const { withoutEffect } = loadSettings(['/a'], world({ '/a': text }));
       expect(withoutEffect.filter((name) => !/^masterauth|^tls-cert|max-lag$/.test(name))).toEqual([]);
     }
-    expect(() => loadSettings(['/a', '--tls-cluster', 'no'], world({ '/a': 'tls-cluster yes' }))).not.toThrow();
+    expect(() => loadSettings(['/a', '--cluster-enabled', 'no'], world({ '/a': 'cluster-enabled yes' }))).not.toThrow();
   });
 
   test('users are lines, each name once', () => {

@@ -1,5 +1,5 @@
 /**
- * The first start with `raft-join`: asks a member for the facts of its group, then the leader for a node id.
+ * The first start with `raft-join`: asks a member for the facts of its group, then asks the leader to add this node.
  *
  * A crash before the identity is stored leaves a learner that never answers. The next attempt from the same address replaces it.
  */
@@ -8,8 +8,8 @@ import { splitAddress } from '../../../admin/settings-raft.ts';
 import type { SettingsStore } from '../../../admin/settings-store.ts';
 import { systemClock } from '../../../env/clock.ts';
 import { pause } from '../../../env/pauses.ts';
-import { NOBODY, type NodeId } from '../../../raft/core/raft-types.ts';
-import type { GroupFacts } from '../../../raft/store/node-identity.ts';
+import type { NodeId } from '../../../raft/core/raft-types.ts';
+import { type GroupFacts, newNodeId } from '../../../raft/store/node-identity.ts';
 import { PeerPort } from '../peers/peer-port.ts';
 import { type Transport, transportOf } from '../peers/peer-transport.ts';
 import { callLeader, type Invitation } from './leader-calls.ts';
@@ -37,8 +37,10 @@ export async function joinGroup(
     try {
       const { group, leader, seen } = await askMember(settings, transport);
       check(group);
-      const port = new PeerPort({ group, node: NOBODY }, transport);
-      return { group, node: await callLeader(port, leader, { kind: 'add', address: ownAddress(settings, seen) }) };
+      const own = { group, node: newNodeId() };
+      const address = ownAddress(settings, seen);
+      await callLeader(new PeerPort(own, transport), leader, { kind: 'add', node: own.node, address });
+      return own;
     } catch (error) {
       const { message, code } = error as NodeJS.ErrnoException;
       // a name with several addresses fails with a code alone
@@ -68,7 +70,7 @@ async function askMember(settings: SettingsStore, transport: Transport): Promise
       if (line.startsWith('-')) throw new RaftStartError(`it answers "${line.slice(1)}". ${adviceFor(line)}`);
       if (!line.startsWith('{')) continue;
       const invitation = JSON.parse(line) as Invitation;
-      const leader = invitation.isAlone ? { ...invitation.leader, host: socket.remoteAddress! } : invitation.leader;
+      const leader = invitation.mayLackAddress ? { ...invitation.leader, host: socket.remoteAddress! } : invitation.leader;
       return { ...invitation, leader, seen: socket.localAddress! };
     }
     throw new Error('the connection was closed. Is that the port for clients, and does tls-cluster fit it?');

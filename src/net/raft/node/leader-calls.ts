@@ -4,8 +4,8 @@ import type { GroupFacts } from '../../../raft/store/node-identity.ts';
 import type { Callee, PeerPort } from '../peers/peer-port.ts';
 
 export type LeaderCall =
-  | { kind: 'add'; address: NodeAddress }
-  | { kind: 'move'; node: NodeId; address: NodeAddress }
+  | { kind: 'hand-over' }
+  | { kind: 'add' | 'move'; node: NodeId; address: NodeAddress }
   | { kind: 'remove'; node: NodeId };
 
 /** The reply of CLUSTER RAFT-JOIN, as JSON. */
@@ -13,15 +13,15 @@ export interface Invitation {
   readonly group: GroupFacts;
   readonly leader: Callee;
   /** The group has no other member yet, so the leader may not know its own address. */
-  readonly isAlone: boolean;
+  readonly mayLackAddress: boolean;
 }
 
-/** Returns the node that the change was about, when it is committed. */
-export async function callLeader(port: PeerPort, leader: Callee, call: LeaderCall): Promise<NodeId> {
+/** Returns when it is done. */
+export async function callLeader(port: PeerPort, leader: Callee, call: LeaderCall): Promise<void> {
   const frames = await port.dial(leader, 'call');
   try {
     frames.sendJson(call);
-    return (await frames.nextJson<{ node: NodeId }>()).node;
+    await frames.nextJson();
   } finally {
     frames.close();
   }

@@ -1,8 +1,9 @@
 /** Raft as the acceptor sees it: starts the Raft thread, passes requests to it, and stops it. */
+import { systemFiles } from '../../../env/files.ts';
 import { Worker } from 'node:worker_threads';
 import { pause } from '../../../env/pauses.ts';
 import type { NodeIdentity } from '../../../raft/store/node-identity.ts';
-import { moduleUrl } from '../../../threads/module-url.ts';
+import { threadUrl } from '../../../threads/module-url.ts';
 import type { Acceptor } from '../../acceptor.ts';
 import { RegionTasks } from '../region-tasks.ts';
 import type { FromRaftThread, RaftThreadData, ThreadRequest, ToRaftThread } from './raft-thread-messages.ts';
@@ -18,7 +19,6 @@ export class RaftNode {
   private readonly waiting = new Map<number, (reply: string) => void>();
   private thread: Worker | null = null;
   private isOpen = false;
-  private isStopping = false;
   private requests = 0;
 
   constructor(folder: string, identity: NodeIdentity, founds: boolean) {
@@ -38,11 +38,11 @@ export class RaftNode {
     const { ports } = tasks;
     const founding = this.founds ? { data: await this.saveOldData(tasks, acceptor) } : null;
     const identity = { ...this.identity, group: { ...this.identity.group, shards } };
-    this.thread = new Worker(moduleUrl('../../../../workers/raft', import.meta.url, import.meta.filename), {
+    this.thread = new Worker(threadUrl('raft'), {
       ...{ name: 'skein-raft', trackUnmanagedFds: false, transferList: Object.values(ports) },
       workerData: { memory, ports, folder, identity, founding } satisfies RaftThreadData,
     });
-    supervisor.watch(this.thread, 'the Raft thread', () => this.isStopping);
+    supervisor.watch(this.thread, 'the Raft thread', () => false);
     this.thread.on('message', (message: FromRaftThread) => this.onMessage(message, acceptor));
     await this.send({ kind: 'start' });
     this.isOpen = true;
@@ -50,6 +50,7 @@ export class RaftNode {
 
   private async saveOldData(tasks: RegionTasks, { log, startup }: Acceptor): Promise<string | null> {
     const path = `${this.folder}/first-data.rdb`;
+    systemFiles.remove(path);
     const failed = ({ message }: Error) => startup.fatal(`The data cannot be written for the new group: ${message}`);
     if (!(await tasks.saveOldData(path).catch(failed))) return null;
     log.line('notice', 'The new group begins with the data of this directory. Its old files are not used again.');
@@ -62,7 +63,6 @@ export class RaftNode {
 
   /** A step of the shutdown, see ThreadRequest. */
   async shutdownStep(kind: 'retire' | 'resume' | 'stop'): Promise<void> {
-    this.isStopping ||= kind === 'stop';
     await Promise.race([this.ask({ kind }), pause(SHUTDOWN_STEP_MS)]);
   }
 

@@ -1,4 +1,6 @@
 /** What a member must know before the shared memory is created: who it is, and the facts of its group. */
+import { prepareNewFolder } from '../../../raft/store/file-store.ts';
+import { transportOf } from '../peers/peer-transport.ts';
 import { chmodSync } from 'node:fs';
 import { resolve } from 'node:path';
 import type { LoadedSettings } from '../../../admin/settings-parser.ts';
@@ -15,7 +17,7 @@ import { findRedisJournal } from '../../../persistence/redis-files.ts';
 import {
   type GroupFacts,
   type NodeIdentity,
-  prepareNewFolder,
+  newNodeId,
   readIdentity,
   writeIdentity,
 } from '../../../raft/store/node-identity.ts';
@@ -25,8 +27,6 @@ import { TlsSettingsError } from '../../tls-material.ts';
 import { joinGroup, RaftStartError } from './group-join.ts';
 import { clientPortSetting, listenOptions, raftPort } from './own-address.ts';
 import { RaftNode } from './raft-node.ts';
-
-const FOUNDER = 1;
 
 /** Returns the node, and the settings with what its group has fixed. Ends the server if it cannot be a member. */
 export async function prepareRaft(given: LoadedSettings, host: Host): Promise<{ loaded: LoadedSettings; raft: RaftNode }> {
@@ -55,7 +55,8 @@ async function findNode(
   const folder = raftFolder(settings.path('dir'));
   const problem = conflictOf(settings) ?? claimFolder({ ...placeOf(settings), folder }, host);
   if (problem !== null) throw new RaftStartError(problem);
-  // before the group hears of this node
+  // certificates and ports must work before the group hears of this node
+  transportOf(settings);
   await probePort(settings, clientPortSetting(settings), settings.number(clientPortSetting(settings)));
   await probePort(settings, 'raft-port', raftPort(settings));
   const stored = readIdentity(systemFiles, folder);
@@ -109,7 +110,7 @@ function newIdentity(settings: SettingsStore): NodeIdentity {
     ...{ shards: settings.number('shards'), databases: settings.number('databases') },
     electionMs: settings.number('raft-election-timeout'),
   };
-  return { group, node: FOUNDER, salt: random32() };
+  return { group, node: newNodeId(), salt: random32() };
 }
 
 function fixedSettings({ shards, databases, electionMs }: GroupFacts) {

@@ -17,7 +17,6 @@ export type Purpose = 'link' | 'snapshot' | 'call';
 
 export interface Credentials {
   readonly group: Pick<GroupFacts, 'id' | 'secret' | 'electionMs'>;
-  /** NOBODY for a node that wants to join. */
   readonly node: NodeId;
 }
 

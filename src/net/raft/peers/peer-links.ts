@@ -46,6 +46,11 @@ export class PeerLinks {
     return this.peer(id).links.length > 0;
   }
 
+  /** Members that this node has tried to reach in vain. */
+  unreachable(): NodeId[] {
+    return [...this.addresses.keys()].filter((id) => !this.isLinked(id) && this.peer(id).state !== '');
+  }
+
   send(region: number, message: Message): void {
     this.peers.get(message.to)?.links.at(-1)?.send(region, message);
   }
@@ -89,7 +94,6 @@ export class PeerLinks {
   }
 
   private note(peer: Peer, state: string): void {
-    if (state !== peer.state) this.log(state);
-    peer.state = state;
+    if (state !== peer.state) this.log((peer.state = state));
   }
 }
