@@ -1,5 +1,6 @@
 /** INFO replication. */
 
+import { memberReplication } from './info-raft.ts';
 import type { InfoFields } from './info-fields.ts';
 import { replicaFields } from './info-replica.ts';
 import type { InfoSource } from './info-source.ts';
@@ -8,6 +9,7 @@ import type { InfoSource } from './info-source.ts';
 const FAILOVER_NAMES = ['no-failover', 'waiting-for-sync', 'failover-in-progress'];
 
 export function replication(source: InfoSource, fields: InfoFields): void {
+  if (source.raft !== null) return memberReplication(source.raft, fields);
   const { replication: stream, settings } = source;
   const { head, first, secondOffset } = stream.figures();
   const replicas = stream.replicas.all();

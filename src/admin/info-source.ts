@@ -1,5 +1,6 @@
 /** The data for INFO. ServerContext (src/command-api/session.ts) provides it. All of it is read without waiting for other threads. */
 
+import type { RaftWords } from '../raft/raft-memory.ts';
 import type { LinkState } from '../replication/link-state.ts';
 import type { ReplicaTable } from '../replication/replica-table.ts';
 import type { ClientRecords } from './client-records.ts';
@@ -49,6 +50,8 @@ export interface InfoSource {
   readonly samples: ServerSamples;
   readonly shardLoads: Pick<ShardLoads, 'busyMicros'>;
   readonly replication: InfoReplication;
+  /** Null: Raft is off. */
+  readonly raft: RaftWords | null;
   readonly spaces: readonly InfoSpace[];
   readonly journals: readonly InfoJournal[];
   /** See save-state.ts. */
@@ -84,6 +87,7 @@ export interface InfoSource {
   pauseState(): { endMs: number; all: boolean };
   clockMicros(): number;
   nowMs(): number;
+  steadyMs(): number;
 }
 
 /** The replication stream, and the replicas that get it. */

@@ -2,6 +2,8 @@
  * The text of INFO. Each section is a function that adds its fields. Redis fields without a counterpart in Skein are 0 if that is true (it
  * never happens here), and missing otherwise.
  */
+import { raftSection } from './info-raft.ts';
+import { redirectsByMoved } from './settings-raft.ts';
 import os from 'node:os';
 import { CLIENT_FLAG } from './client-records.ts';
 import { InfoFields } from './info-fields.ts';
@@ -48,7 +50,7 @@ function server(source: InfoSource, fields: InfoFields, _commands: unknown, coun
   const hz = source.settings.number('hz');
   fields.add('redis_version', REDIS_VERSION);
   fields.add('skein_version', SKEIN_VERSION);
-  fields.add('redis_mode', counted === null ? 'standalone' : 'cluster');
+  fields.add('redis_mode', counted === null && !redirectsByMoved(source.settings) ? 'standalone' : 'cluster');
   fields.add('os', `${os.type()} ${os.release()} ${os.machine()}`);
   fields.add('arch_bits', 64);
   fields.add('node_version', process.versions.node);
@@ -368,7 +370,7 @@ function errorstats(source: InfoSource, fields: InfoFields): void {
 }
 
 function cluster(source: InfoSource, fields: InfoFields): void {
-  fields.add('cluster_enabled', source.settings.number('cluster-ports'));
+  fields.add('cluster_enabled', +(source.settings.flag('cluster-ports') || redirectsByMoved(source.settings)));
 }
 
 function keyspace(source: InfoSource, fields: InfoFields, _commands: unknown, counted: Counted): void {
@@ -409,6 +411,7 @@ const SECTIONS: readonly { name: string; title: string; write: Section; isDefaul
   { name: 'latencystats', title: 'Latencystats', write: latencystats, isDefault: false },
   { name: 'errorstats', title: 'Errorstats', write: errorstats, isDefault: true },
   { name: 'cluster', title: 'Cluster', write: cluster, isDefault: true },
+  { name: 'raft', title: 'Raft', write: raftSection, isDefault: false },
   { name: 'keyspace', title: 'Keyspace', write: keyspace, isDefault: true },
   { name: 'shards', title: 'Shards', write: shards, isDefault: false },
 ];
@@ -424,7 +427,8 @@ export function infoText(
   const usual = names.length === 0 || names.includes('default');
   const parts: string[] = [];
   for (const { name, title, write, isDefault } of SECTIONS) {
-    if (!all && !(usual && isDefault) && !names.includes(name)) continue;
+    const isImplied = name === 'raft' ? source.raft !== null && (all || usual) : all || (usual && isDefault);
+    if (!isImplied && !names.includes(name)) continue;
     const fields = new InfoFields();
     write(source, fields, commands, counted);
     parts.push(`# ${title}\r\n${fields.text}`);

@@ -28,6 +28,7 @@ export const COUNTER_NAMES = [
   'latchWaits',
   'latchTurns',
   'forwardedCommands',
+  'relayedCommands',
   'singleShardCommands',
   'ownerCommands',
   'connectionMoves',

@@ -23,6 +23,11 @@ function checkMember(value: string): string | null {
   return value === '' || splitAddress(value) !== null ? null : 'argument must be host:port';
 }
 
+/** The group presents itself as a Redis Cluster. */
+export function redirectsByMoved(settings: { flag(name: 'raft'): boolean; text(name: 'raft-redirect'): string }): boolean {
+  return settings.flag('raft') && settings.text('raft-redirect') === 'moved';
+}
+
 export const RAFT_SETTINGS = [
   yesNo('raft', 'no', 'Be a member of a Raft group. The first start without raft-join makes a new group.', AT_START),
   text('raft-join', '', 'host:port where any member serves clients. The first start joins its group. Turns raft on.', {
@@ -31,6 +36,11 @@ export const RAFT_SETTINGS = [
   }),
   integer('raft-port', 0, 0, 65535, 'TCP port for the other members. 0 = port + 10000.', AT_START),
   integer('raft-regions', 1, 1, 64, 'Leaders split regions until there are this many. Each has its own shards and log.', ANY_TIME),
+  choice('raft-redirect', ['proxy', 'moved'], 'proxy', 'A follower passes commands on to the leader, or answers MOVED.', ANY_TIME),
+  integer('raft-wait', 3000, 0, 3_600_000, 'Milliseconds that a command waits for a leader before CLUSTERDOWN.', ANY_TIME),
+  integer('raft-max-staleness', 1000, 0, 3_600_000, 'Greatest age in milliseconds of what a follower shows after READONLY.', ANY_TIME),
+  text('raft-name', 'mymaster', 'The name of the master for Sentinel clients.', ANY_TIME),
+  integer('raft-regions', 1, 1, 64, 'Regions of a new group. Each has its own shards, log and leader.', AT_START),
   integer(
     'raft-election-timeout',
     600,

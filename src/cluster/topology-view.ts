@@ -82,9 +82,9 @@ export class TopologyView {
     ];
   }
 
-  /** A line of CLUSTER NODES. Without a bus, its port and the times of ping and pong are 0. */
+  /** A line of CLUSTER NODES. The times of ping and pong are 0. */
   lineOf(node: ClusterNode): string {
-    const address = `${node.ip}:${this.portOf(node)}@0${node.hostname === '' ? '' : `,${node.hostname}`}`;
+    const address = `${node.ip}:${this.portOf(node)}@${node.busPort ?? 0}${node.hostname === '' ? '' : `,${node.hostname}`}`;
     const flags = [node.master === null ? 'master' : 'slave'];
     if (node === this.myself) flags.unshift('myself');
     if (!isOnline(node)) flags.push('fail');

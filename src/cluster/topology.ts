@@ -16,6 +16,8 @@ export interface ClusterNode {
   /** Ports; 0: none. */
   port: number;
   tlsPort: number;
+  /** For the other members of a Raft group. */
+  busPort?: number;
   /** The id of its master. Null: it is a master. */
   master: string | null;
   health: 'online' | 'fail';

@@ -130,9 +130,8 @@ export class Session implements Listener {
   readMode: number = READ_MODE.standard;
   /** With READ_MODE.stale: the greatest age of a follower's data. */
   staleMs = 0;
-  /** With READ_MODE.after: a follower must have applied this index of this region. */
-  afterRegion = 0;
-  afterIndex = 0;
+  /** With READ_MODE.after: a follower must have applied what this token names. */
+  afterToken = '';
   /** With Raft: the last write that ran on this node is committed when this shard is durable up to this position. -1: none. */
   lastWriteShard = -1;
   lastWritePosition = 0;

@@ -1,5 +1,6 @@
 /** All commands of the server, from the tables of their families. */
 
+import { SENTINEL_COMMANDS } from './raft/sentinel-commands.ts';
 import { CommandTable } from '../command-api/command.ts';
 import { BITMAP_COMMANDS } from './bitmaps/bitmap-commands.ts';
 import { BLOCKING_COMMANDS } from './blocking/blocking-commands.ts';
@@ -58,4 +59,5 @@ export const COMMANDS = new CommandTable([
   ...REPLICATION_COMMANDS,
   ...FEED_COMMANDS,
   ...CLUSTER_COMMANDS,
+  ...SENTINEL_COMMANDS,
 ]);

@@ -5,11 +5,12 @@
  * A command, EXEC or script uses the keys of one region. Commands on the whole keyspace (DBSIZE, SCAN, FLUSHALL) use several, and each region
  * commits its own part. Function libraries belong to region 0.
  */
+import { followerServes } from '../raft/follower-reads.ts';
 import { type Command, REACH } from '../command-api/command.ts';
 import type { CommandContext } from '../command-api/command-context.ts';
 import type { Session } from '../command-api/session.ts';
 import { FLAG } from '../command-api/spec.ts';
-import { MODE, type RaftWords, READ_MODE, type RegionWords, STATUS } from '../raft/raft-memory.ts';
+import { MODE, type RaftWords, type RegionWords } from '../raft/raft-memory.ts';
 import { Args } from '../resp/args.ts';
 import type { Executor } from './executor.ts';
 import { flagsWithScript } from './script-flags.ts';
@@ -82,12 +83,9 @@ export class RegionGate {
     return this.sharesKeyspace && hasAny ? HERE : missing;
   }
 
-  private serves({ mode, status, number }: RegionWords, session: Session, flags: number): boolean {
-    if (mode === MODE.leading) return true;
-    if (mode !== MODE.following || (flags & CHANGING_FLAGS) !== 0) return false;
-    if (session.readMode === READ_MODE.after)
-      return number === session.afterRegion && status[STATUS.applied] >= session.afterIndex;
-    return session.readMode === READ_MODE.stale && session.server.steadyMs() - status[STATUS.freshAtMs] <= session.staleMs;
+  private serves(region: RegionWords, session: Session, flags: number): boolean {
+    if (region.mode === MODE.leading) return true;
+    return (flags & CHANGING_FLAGS) === 0 && followerServes(region, session, session.server.steadyMs());
   }
 
   private regionOfTransaction({ multi, watched }: Session): number {

@@ -10,7 +10,7 @@
  */
 import { sparseBytes } from '../../native-free-shm/shared-bytes.ts';
 import { SharedJson } from '../../native-free-shm/shared-json.ts';
-import type { Members, Role, ShardRange } from './core/raft-types.ts';
+import type { Members, NodeId, Role, ShardRange } from './core/raft-types.ts';
 import type { DiskState, RegionStatus } from './region-ports.ts';
 
 /** What commands may do with the shards of a region. */
@@ -59,7 +59,18 @@ export interface RegionDescription {
   readonly members: Members;
 }
 
+/** This node. The Raft thread writes it. */
+export interface NodeFacts {
+  readonly id: NodeId;
+  /** Hexadecimal. */
+  readonly groupId: string;
+  readonly secret: string;
+  /** Members to which it has no working link. */
+  readonly unreachable: readonly NodeId[];
+}
+
 export interface RaftMemory {
+  node: SharedArrayBuffer;
   layout: SharedArrayBuffer;
   words: SharedArrayBuffer;
   descriptions: SharedArrayBuffer[];
@@ -70,7 +81,8 @@ export function createRaftMemory(shards: number): RaftMemory {
   const layout = new SharedArrayBuffer((1 + shards) * 4);
   new Int32Array(layout)[0] = 1;
   const descriptions = Array.from({ length: shards }, () => sparseBytes(DESCRIPTION_BYTES));
-  const memory = { layout, words: new SharedArrayBuffer(shards * REGION_BYTES), descriptions };
+  const node = sparseBytes(DESCRIPTION_BYTES);
+  const memory = { node, layout, words: new SharedArrayBuffer(shards * REGION_BYTES), descriptions };
   for (const region of new RaftWords(memory).regions) region.forgetData();
   return memory;
 }
@@ -137,10 +149,12 @@ export class RaftWords {
   /** By number, also those that do not exist yet. */
   readonly regions: readonly RegionWords[];
   readonly regionOfShard: Int32Array;
+  readonly node: SharedJson<NodeFacts>;
   private readonly layout: Int32Array;
 
   constructor(memory: RaftMemory) {
     this.regions = memory.descriptions.map((_, number) => new RegionWords(memory, number));
+    this.node = new SharedJson(memory.node);
     this.layout = new Int32Array(memory.layout);
     this.regionOfShard = this.layout.subarray(1);
   }

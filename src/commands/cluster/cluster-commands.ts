@@ -1,5 +1,7 @@
-/** CLUSTER, ASKING, READONLY and READWRITE. Without `cluster-ports` they reply like a Redis server with `cluster-enabled no`. */
+/** CLUSTER, ASKING, READONLY and READWRITE. Without `cluster-ports` or Raft they reply like a Redis server with `cluster-enabled no`. */
 
+import { describeGroup, forgetMember, type RaftHandler, takeOver, withRaft } from '../raft/group-admin.ts';
+import { readOnly, readWrite } from '../raft/read-choice.ts';
 import type { CommandDocArgument, CommandSpec, FlagName, SessionHandler } from '../../command-api/spec.ts';
 import {
   block,
@@ -115,6 +117,13 @@ const REPORTS: CommandSpec[] = [
   }),
 ];
 
+function unsupported(name: string): SessionHandler {
+  return inCluster(({ server }, _args, reply) => {
+    const reason = server.raft === null ? 'the nodes of cluster-ports are threads of one server' : 'the nodes are a Raft group';
+    reply.error(`ERR CLUSTER ${name.toUpperCase()} is not supported: ${reason}`);
+  });
+}
+
 /** A subcommand that needs the bus between the processes of a Redis Cluster. */
 function refused(
   name: string,
@@ -122,11 +131,10 @@ function refused(
   parts: CommandDocArgument[],
   details: Partial<CommandSpec> = {},
 ): CommandSpec {
-  const error = `ERR CLUSTER ${name.toUpperCase()} is not supported: the nodes of cluster-ports are threads of one server`;
   return command(name, '3.0.0', arity, ['admin', 'stale', 'no_async_loading'], [], {
     summary: 'Not supported: it needs the cluster bus.',
     complexity: 'O(1)',
-    session: inCluster((_session, _args, reply) => reply.error(error)),
+    session: unsupported(name),
     ...(parts.length > 0 ? { arguments: parts } : {}),
     ...details,
   });
@@ -142,9 +150,7 @@ const REFUSED: CommandSpec[] = [
   refused('count-failure-reports', 3, [NODE_ID], { flags: ['admin', 'stale'], tips: NONDETERMINISTIC }),
   refused('delslots', -3, [several(SLOT)]),
   refused('delslotsrange', -4, [RANGES], { since: '7.0.0' }),
-  refused('failover', -2, [optional(oneOf('options', token('FORCE'), token('TAKEOVER')))]),
   refused('flushslots', 2, []),
-  refused('forget', 3, [NODE_ID]),
   refused('links', 2, [], { since: '7.0.0', flags: ['stale'], tips: NONDETERMINISTIC }),
   refused('meet', -4, [text('ip'), integer('port'), optional(integer('cluster-bus-port'), '4.0.0')], {
     history: [['4.0.0', 'Takes the port of the bus.']],
@@ -158,25 +164,44 @@ const REFUSED: CommandSpec[] = [
   refused('setslot', -4, [SLOT, oneOf('subcommand', ...SLOT_STATES, token('STABLE'))]),
 ];
 
+const OF_RAFT: CommandSpec[] = [
+  refused('failover', -2, [optional(oneOf('options', token('FORCE'), token('TAKEOVER')))], {
+    summary: 'With Raft: makes this node the leader.',
+    session: withRaft(takeOver, unsupported('failover')),
+  }),
+  refused('forget', 3, [NODE_ID], {
+    summary: 'With Raft: removes a member from the group.',
+    session: withRaft(forgetMember, unsupported('forget')),
+  }),
+  command('raft-join', 'skein 0.1.0', 2, ['admin', 'noscript', 'loading', 'stale'], [], {
+    summary: 'With Raft: tells a new node what it needs to join the group.',
+    complexity: 'O(1)',
+    docFlags: ['syscmd'],
+    session: withRaft(describeGroup),
+  }),
+];
+
 function helpLines({ name, summary, arguments: parts = [] }: CommandSpec): string[] {
   return [[name.toUpperCase(), ...parts.map((part) => `<${part.name}>`)].join(' '), `    ${summary}`];
 }
 
-const HELP = helpCommand('CLUSTER', '5.0.0', 'cluster', [], REPORTS.flatMap(helpLines));
+const HELP = helpCommand('CLUSTER', '5.0.0', 'cluster', [], [...REPORTS, ...OF_RAFT].flatMap(helpLines));
 
-/** These commands prevent redirects. Every node serves every key, so they have nothing to change. */
-function redirectOption(name: string, flags: FlagName[], summary: string): CommandSpec {
-  const session = inCluster((_session, _args, reply) => reply.ok());
+/** These commands prevent redirects. With cluster-ports every node serves every key, so they have nothing to change. */
+function redirectOption(name: string, flags: FlagName[], summary: string, ofRaft?: RaftHandler): CommandSpec {
+  const accept = inCluster((_session, _args, reply) => reply.ok());
+  const session = ofRaft === undefined ? accept : withRaft(ofRaft, accept);
   return command(name, '3.0.0', 1, flags, [], { summary, complexity: 'O(1)', acl: ['connection'], session });
 }
 
 export const CLUSTER_COMMANDS: CommandSpec[] = [
   container('cluster', 'cluster', '3.0.0', 'Container of commands about the cluster.', [
     ...REPORTS,
+    ...OF_RAFT,
     ...REFUSED,
     { ...HELP, session: inCluster(HELP.session!) },
   ]),
   redirectOption('asking', ['fast'], 'Allows the next command on a slot that is being imported.'),
-  redirectOption('readonly', ['loading', 'stale', 'fast'], 'Allows reads from a replica on this connection.'),
-  redirectOption('readwrite', ['loading', 'stale', 'fast'], 'Ends the effect of READONLY.'),
+  redirectOption('readonly', ['loading', 'stale', 'fast'], 'Allows reads from a replica on this connection.', readOnly),
+  redirectOption('readwrite', ['loading', 'stale', 'fast'], 'Ends the effect of READONLY.', readWrite),
 ];

@@ -1,4 +1,6 @@
 /** The subcommands of CLUSTER that read the topology table (src/cluster). */
+import { raftTopology } from '../../cluster/raft-nodes.ts';
+import { mainPort } from '../../admin/listeners.ts';
 import { enumWord } from '../../admin/settings-table.ts';
 import { TopologyView } from '../../cluster/topology-view.ts';
 import { ERR } from '../../command-api/errors.ts';
@@ -7,15 +9,20 @@ import type { SessionHandler } from '../../command-api/spec.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 
+export function hasTopology({ server }: Session): boolean {
+  return server.raft !== null || server.topology.read() !== null;
+}
+
 /** The handler runs only if the server has a topology. */
 export function inCluster(handler: SessionHandler): SessionHandler {
   return (session, args, reply) =>
-    session.server.topology.read() === null ? reply.error(ERR.NO_CLUSTER) : handler(session, args, reply);
+    hasTopology(session) ? handler(session, args, reply) : reply.error(ERR.NO_CLUSTER);
 }
 
 function viewOf({ server, nodePort, laddr, isUnixSocket, isTls }: Session): TopologyView {
   const setting = 'cluster-preferred-endpoint-type';
-  const topology = server.topology.read()!;
+  const { raft, settings } = server;
+  const topology = raft === null ? server.topology.read()! : raftTopology(raft, mainPort(settings), settings.flag('tls-cluster'));
   return new TopologyView(topology, {
     // tools need a line with `myself` on the main port, too
     node: nodePort in topology.nodes ? nodePort : 0,

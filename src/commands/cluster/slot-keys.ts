@@ -1,4 +1,5 @@
 /** CLUSTER KEYSLOT, COUNTKEYSINSLOT and GETKEYSINSLOT. There is no index by slot: the last two read the keys of the slot's shard. */
+import { hasTopology } from './cluster-topology.ts';
 import type { CommandContext } from '../../command-api/command-context.ts';
 import { ERR } from '../../command-api/errors.ts';
 import type { Session } from '../../command-api/session.ts';
@@ -34,7 +35,7 @@ function entriesIn(ctx: CommandContext, slot: number): number[] {
 }
 
 export function countKeysInSlot(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
-  if (!ctx.session?.server.topology.read()) return reply.error(ERR.NO_CLUSTER);
+  if (ctx.session === null || !hasTopology(ctx.session)) return reply.error(ERR.NO_CLUSTER);
   const slot = numberAt(args, 2);
   if (Number.isNaN(slot)) return reply.error(ERR.NOT_INTEGER);
   if (!isSlot(slot)) return reply.error('ERR Invalid slot');
@@ -42,7 +43,7 @@ export function countKeysInSlot(ctx: CommandContext, args: Args, reply: ReplyWri
 }
 
 export function getKeysInSlot(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
-  if (!ctx.session?.server.topology.read()) return reply.error(ERR.NO_CLUSTER);
+  if (ctx.session === null || !hasTopology(ctx.session)) return reply.error(ERR.NO_CLUSTER);
   const slot = numberAt(args, 2);
   const count = numberAt(args, 3);
   if (Number.isNaN(slot) || Number.isNaN(count)) return reply.error(ERR.NOT_INTEGER);

@@ -1,5 +1,7 @@
 /** The subcommands of CLIENT. */
 
+import { withRaft } from '../raft/group-admin.ts';
+import { clientConsistency, clientToken } from '../raft/read-choice.ts';
 import type { CommandDocArgument, CommandSpec, FlagName } from '../../command-api/spec.ts';
 import {
   commandFamily,
@@ -107,6 +109,10 @@ export const CLIENT_SUBCOMMANDS: CommandSpec[] = [
     arguments: [ON_OFF, option('MOVING-ENDPOINT-TYPE', text('type'))],
     session: clientMaintNotifications,
   }),
+  subcommand('consistency', 'skein 0.1.0', -2, OWN, 'Chooses or shows how the connection reads from a Raft group.', withRaft(clientConsistency), {
+    arguments: [optional(oneOf('mode', token('LOG'), token('INDEX'), token('LEASE'), { ...integer('milliseconds'), token: 'STALE' }, { ...text('token'), token: 'AFTER' }))],
+  }),
+  subcommand('token', 'skein 0.1.0', 2, [...OWN, 'no_multi'], 'Returns a token that covers all writes of the connection.', withRaft(clientToken)),
   subcommand('list', '2.4.0', -2, ADMIN, 'Shows a line about each connection.', clientList, {
     arguments: LIST_ARGUMENTS,
     tips: NONDETERMINISTIC,

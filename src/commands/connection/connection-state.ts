@@ -1,4 +1,5 @@
 /** PING, ECHO, AUTH, HELLO, SELECT, RESET and QUIT. */
+import { redirectsByMoved } from '../../admin/settings-raft.ts';
 import { DEFAULT_USER } from '../../acl/users.ts';
 import { CLIENT_FLAG } from '../../admin/client-records.ts';
 import { REDIS_VERSION } from '../../admin/version.ts';
@@ -111,7 +112,7 @@ function replyHello(session: Session, reply: ReplyWriter): void {
   reply.bulkText('id');
   reply.integer(session.id);
   reply.bulkText('mode');
-  reply.bulkText(session.nodePort < 0 ? 'standalone' : 'cluster');
+  reply.bulkText(session.nodePort < 0 && !redirectsByMoved(session.server.settings) ? 'standalone' : 'cluster');
   reply.bulkText('role');
   reply.bulkText('master');
   reply.bulkText('modules');

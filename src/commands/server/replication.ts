@@ -1,5 +1,6 @@
 /** REPLICAOF, ROLE and FAILOVER. */
 
+import { memberRole } from '../raft/group-admin.ts';
 import { ERR } from '../../command-api/errors.ts';
 import { longArgument } from '../../command-api/integer-arguments.ts';
 import type { Session } from '../../command-api/session.ts';
@@ -86,6 +87,7 @@ export function failover(session: Session, args: Args, reply: ReplyWriter): void
 }
 
 export function role({ server }: Session, _args: Args, reply: ReplyWriter): void {
+  if (server.raft !== null) return memberRole(server.raft, reply);
   const { replication, settings } = server;
   if (settings.text('replicaof') !== '') {
     const [host, port] = settings.text('replicaof').split(' ');

@@ -1,5 +1,6 @@
 /** Commands about the server and whole databases. */
 
+import { compactLog, withRaft } from '../raft/group-admin.ts';
 import type { CommandDocArgument, CommandSpec, FlagName, SessionHandler } from '../../command-api/spec.ts';
 import {
   block,
@@ -214,7 +215,7 @@ export const SERVER_COMMANDS: CommandSpec[] = [
   command('bgrewriteaof', '1.0.0', 1, ['admin', 'noscript', 'no_async_loading'], [], {
     summary: 'Starts to rewrite the append-only files, which makes them shorter.',
     complexity: 'O(1)',
-    session: (session) => session.server.control.ask(session, { kind: 'save', how: 'rewrite' }),
+    session: withRaft(compactLog, (session) => session.server.control.ask(session, { kind: 'save', how: 'rewrite' })),
   }),
   command('lastsave', '1.0.0', 1, ['loading', 'stale', 'fast'], [], {
     summary: 'Returns the time of the last snapshot.',

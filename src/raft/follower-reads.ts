@@ -1,0 +1,42 @@
+/** When a follower may serve a read. A token names a commit index for each region: `0:17,1:4`. */
+import { MODE, READ_MODE, type RegionWords, STATUS } from './raft-memory.ts';
+
+/** The choice of a connection. Session describes the fields. */
+export interface ReadChoice {
+  readonly readMode: number;
+  readonly staleMs: number;
+  readonly afterToken: string;
+}
+
+const TOKEN = /^\d{1,3}:\d{1,15}(,\d{1,3}:\d{1,15}){0,1023}$/;
+
+export function tokenOf(regions: readonly RegionWords[]): string {
+  return regions.map(({ number, status }) => `${number}:${status[STATUS.committed]}`).join();
+}
+
+/** The indexes by region. Tokens may be joined by commas: the highest index counts. Null: it is no token. */
+export function parseToken(token: string): number[] | null {
+  if (!TOKEN.test(token)) return null;
+  const indexes: number[] = [];
+  for (const part of token.split(',')) {
+    const [region, index] = part.split(':').map(Number);
+    indexes[region] = Math.max(indexes[region] ?? 0, index);
+  }
+  return indexes;
+}
+
+// the commands of a batch have the same token
+let lastToken = '';
+let lastIndexes: number[] = [];
+
+/** A region that the token does not name was split off later, so it began with all that the token covers. */
+function indexIn(token: string, region: number): number {
+  if (token !== lastToken) lastIndexes = parseToken((lastToken = token))!;
+  return lastIndexes[region] ?? 0;
+}
+
+export function followerServes({ mode, status, number }: RegionWords, choice: ReadChoice, steadyMs: number): boolean {
+  if (mode !== MODE.following) return false;
+  if (choice.readMode === READ_MODE.after) return status[STATUS.applied] >= indexIn(choice.afterToken, number);
+  return choice.readMode === READ_MODE.stale && steadyMs - status[STATUS.freshAtMs] <= choice.staleMs;
+}

@@ -1,0 +1,53 @@
+/** The group as this node knows it, read from the shared words. INFO, CLUSTER, SENTINEL and the routing of commands use it. */
+import { type Member, NOBODY, type NodeId } from './core/raft-types.ts';
+import { type RaftWords, type RegionWords, STATUS } from './raft-memory.ts';
+
+/** NOBODY while the node joins. */
+export function ownId(raft: RaftWords): NodeId {
+  return raft.node.read()?.id ?? NOBODY;
+}
+
+export function membersOf(raft: RaftWords): readonly Member[] {
+  return raft.regions[0].description.read()?.members.nodes ?? [];
+}
+
+export function memberOf(raft: RaftWords, id: NodeId): Member | null {
+  for (const member of membersOf(raft)) if (member.id === id) return member;
+  return null;
+}
+
+export function leaderOf(raft: RaftWords, region = 0): Member | null {
+  return memberOf(raft, raft.regions[region].status[STATUS.leader]);
+}
+
+/** The regions that have shards. */
+export function openRegions(raft: RaftWords): RegionWords[] {
+  return raft.regions.slice(0, raft.count).filter(({ number }) => raft.regionOfShard.includes(number));
+}
+
+export function leadsAny(raft: RaftWords, id: NodeId): boolean {
+  for (let region = 0; region < raft.count; region++) {
+    if (raft.regions[region].status[STATUS.leader] === id) return id !== NOBODY;
+  }
+  return false;
+}
+
+export function isReachable(raft: RaftWords, id: NodeId): boolean {
+  return raft.node.read()?.unreachable.includes(id) !== true;
+}
+
+/** The members that lead no region. */
+export function followersOf(raft: RaftWords): Member[] {
+  return membersOf(raft).filter(({ id }) => !leadsAny(raft, id));
+}
+
+/** The 40 digits by which CLUSTER and SENTINEL name a node. */
+export function nodeName(raft: RaftWords, id: NodeId): string {
+  return (id.toString(16).padStart(8, '0') + (raft.node.read()?.groupId ?? '')).padEnd(40, '0').slice(0, 40);
+}
+
+/** The data of a region lacks at most the writes of this many ms. -1: unknown. */
+export function dataAgeMs({ status }: RegionWords, steadyMs: number): number {
+  const age = steadyMs - status[STATUS.freshAtMs];
+  return Number.isFinite(age) ? Math.max(Math.ceil(age), 0) : -1;
+}
