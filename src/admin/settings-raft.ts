@@ -40,7 +40,6 @@ export const RAFT_SETTINGS = [
   integer('raft-wait', 3000, 0, 3_600_000, 'Milliseconds that a command waits for a leader before CLUSTERDOWN.', ANY_TIME),
   integer('raft-max-staleness', 1000, 0, 3_600_000, 'Greatest age in milliseconds of what a follower shows after READONLY.', ANY_TIME),
   text('raft-name', 'mymaster', 'The name of the master for Sentinel clients.', ANY_TIME),
-  integer('raft-regions', 1, 1, 64, 'Regions of a new group. Each has its own shards, log and leader.', AT_START),
   integer(
     'raft-election-timeout',
     600,
