@@ -13,6 +13,7 @@
  * Invariant 3: records of nested commands stay staged until `end`, which publishes those of all shards together (rule "closed records").
  */
 
+import type { TransactionMessages } from '../pubsub/transaction-messages.ts';
 import { ERR } from '../command-api/errors.ts';
 import { type Command, REACH } from '../command-api/command.ts';
 import type { CommandContext } from '../command-api/command-context.ts';
@@ -31,6 +32,8 @@ export class AtomicBatch {
   /** The latched shards, in the first `latchedCount` places. */
   readonly latched: Int32Array;
   latchedCount = 0;
+  /** Null: Raft is off. */
+  messages: TransactionMessages | null = null;
   private readonly executor: Executor;
   private readonly ctx: CommandContext;
   private readonly shards: number;
@@ -196,6 +199,7 @@ export class AtomicBatch {
     const journalled = executor.publish();
     if (journalled) executor.batch.wrote = true;
     if (journalled) executor.batch.replies?.noteWrite(command);
+    this.messages?.release();
     this.releaseLatches();
     if (executor.large.active) executor.finishLarge(reply, mark, command);
     return journalled;

@@ -59,7 +59,7 @@ export class RegionGate {
     let region = 0;
     if (this.raft.count > 1) {
       region = isExec ? this.regionOfTransaction(session) : this.addKeys(NO_KEYS, command, args);
-      if (region === SEVERAL_REGIONS || command.fullName === 'swapdb') return SEVERAL_REGIONS;
+      if (region === SEVERAL_REGIONS) return SEVERAL_REGIONS;
       admitted.fill(0);
       if (region === NO_KEYS && command.reach !== REACH.keys && command.spec.group !== 'scripting')
         return this.admitKeyspace(session, flags);

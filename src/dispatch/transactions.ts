@@ -103,6 +103,7 @@ export class Transactions {
     this.watches = parts.watches;
     this.executor = parts.executor;
     this.atomicBatch = new AtomicBatch(parts.executor);
+    if (parts.server.raft !== null) this.atomicBatch.messages = parts.server.pushes.transactionMessages;
     this.reply = parts.reply;
     this.timing = parts.timing;
     this.counters = parts.counters;

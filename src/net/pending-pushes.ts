@@ -62,7 +62,7 @@ export class PendingPushes {
 
   /** Drops the pushes if one shows a change of such a shard. */
   dropIfOf(isLost: (shard: number) => boolean): void {
-    if (![...this.shards].some(isLost)) return;
+    if (!this.shards.has(ALL_SHARDS) && ![...this.shards].some(isLost)) return;
     this.shards.clear();
     this.clear();
   }

@@ -4,10 +4,11 @@
  * Invariant 1: pushes leave through the connection's outbox, after the replies before them (rule "durable before visible").
  * Invariant 2: a connection that may have missed a record is closed. So a client that stays connected has received everything.
  */
+import { TransactionMessages } from './transaction-messages.ts';
 import { takeAll } from '../../native-free-shm/deferred-cleanup.ts';
 import { ReplyWriter } from '../resp/reply-writer.ts';
 import { ChangePushes } from './change-pushes.ts';
-import { EVENT, EventLog, type LogRecord, READ_LOST, READ_MORE, WANT } from './event-log.ts';
+import { ALL_SHARDS, EVENT, EventLog, type LogRecord, READ_LOST, READ_MORE, WANT } from './event-log.ts';
 import { type DeliverOn, isForNode, writeKeyEvent } from './key-event-records.ts';
 import { NamedListeners, PatternTable } from './local-subscribers.ts';
 import { MessageBatch } from './message-batch.ts';
@@ -23,6 +24,9 @@ const ARRAY = 42;
 
 export class PushHub {
   readonly log: EventLog;
+  readonly transactionMessages: TransactionMessages;
+  /** The messages in `batch` must wait for the journals. */
+  private isBatchHeld = false;
   readonly registry: SubscriptionRegistry;
   readonly tracking: TrackingClients;
   readonly reads: ReadTracking;
@@ -66,6 +70,7 @@ export class PushHub {
       send: (listener, bytes, start, end, shard) => this.send(listener, bytes, start, end, shard),
     });
     this.reads = new ReadTracking(this.tracking, this.log, worker);
+    this.transactionMessages = new TransactionMessages(this.log);
     this.changes = new ChangePushes(this.log, this.tracking.table);
   }
 
@@ -228,6 +233,10 @@ export class PushHub {
   }
 
   private readonly onRecord = (record: LogRecord): void => {
+    if ((record.shard === ALL_SHARDS) !== this.isBatchHeld) {
+      this.batch.flush();
+      this.isBatchHeld = !this.isBatchHeld;
+    }
     switch (record.kind) {
       case EVENT.message:
         this.deliverMessage(record);
@@ -319,7 +328,8 @@ export class PushHub {
     const { peer } = listener;
     if (peer === null) return;
     this.touched.add(peer);
-    peer.pushShared(this.batch, start, end);
+    if (this.isBatchHeld) peer.push(this.batch.buf, start, end, ALL_SHARDS);
+    else peer.pushShared(this.batch, start, end);
   }
 
   private send(listener: Listener, bytes: Buffer, start: number, end: number, shard: number): void {

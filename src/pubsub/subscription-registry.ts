@@ -144,7 +144,7 @@ export class SubscriptionRegistry {
    */
   publish(
     isShard: boolean,
-    log: EventLog,
+    log: { append(...record: Parameters<EventLog['append']>): unknown },
     buf: Buffer,
     nameStart: number,
     nameEnd: number,

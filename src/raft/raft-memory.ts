@@ -1,9 +1,9 @@
 /**
  * What all threads know of the regions. It exists only with Raft on.
  *
- *   layout    Int32: the number of regions, then the region of each shard
- *   words     REGION_BYTES for each region: MODE and STATUS as Float64, then the TICKET counters on a cache line of their own
- *   members   JSON for each region
+ *   layout         Int32: the number of regions, then the region of each shard
+ *   words          for each region: the status as Float64; then its MODE, and its TICKET counters, each on a cache line of its own
+ *   descriptions   JSON for each region
  *
  * Invariant 1: a mode changes under all latches, together with the generation of the state word (rule "decide under the latch").
  * Invariant 2: only the Raft thread writes the status. It stores `committed` before it moves a durable position.
@@ -47,9 +47,14 @@ export const STATUS = {
 } as const;
 /** By TICKET. */
 const CONFIRMED = 9;
-const MODE_WORD = 16;
-const TICKETS_AT = 192;
-const REGION_BYTES = 256;
+/** 1: WAIT has counted copies, and needs a ring when there are more. */
+const COPIES_ASKED = 11;
+/** Their number, then the last stored round of each. WAIT counts no further ones. */
+const FOLLOWERS = 12;
+const MOST_FOLLOWERS = 35;
+const MODE_WORD = 48;
+const TICKETS_AT = 448;
+const REGION_BYTES = 512;
 const DESCRIPTION_BYTES = 32 * 1024;
 
 /** The part of the status that seldom changes. */
@@ -123,6 +128,20 @@ export class RegionWords {
     return this.status[CONFIRMED + kind];
   }
 
+  /** Leader: the number of followers that have stored this round. */
+  followersWith(index: number): number {
+    const { status } = this;
+    status[COPIES_ASKED] = 1;
+    return status.subarray(FOLLOWERS + 1, FOLLOWERS + 1 + status[FOLLOWERS]).filter((match) => match >= index).length;
+  }
+
+  /** True once after `followersWith`. */
+  takeCopiesAsked(): boolean {
+    if (this.status[COPIES_ASKED] === 0) return false;
+    this.status[COPIES_ASKED] = 0;
+    return true;
+  }
+
   /** Until the next `store`, no read may rely on the memory of the region. */
   forgetData(): void {
     this.status[STATUS.applied] = 0;
@@ -142,6 +161,9 @@ export class RegionWords {
     status[STATUS.freshAtMs] = from.freshAtMs;
     status[CONFIRMED + TICKET.log] = from.logReadsConfirmed;
     status[CONFIRMED + TICKET.index] = from.indexReadsConfirmed;
+    const followers = Math.min(from.followers.length, MOST_FOLLOWERS);
+    for (let i = 0; i < followers; i++) status[FOLLOWERS + 1 + i] = from.followers[i].match;
+    status[FOLLOWERS] = followers;
   }
 }
 

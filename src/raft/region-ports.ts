@@ -123,6 +123,8 @@ export interface RegionStatus {
   /** Memory has all that was committed anywhere before this time. */
   freshAtMs: number;
   disk: DiskState;
+  /** Leader: how far each other member has stored the log. */
+  followers: readonly { readonly match: number }[];
 }
 
 /** The driver reads them at each use, so they may change. */

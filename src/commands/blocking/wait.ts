@@ -1,5 +1,6 @@
 /** WAIT and WAITAOF. */
 
+import { waitForCopies } from './quorum-wait.ts';
 import { ERR } from '../../command-api/errors.ts';
 import { longArgument } from '../../command-api/integer-arguments.ts';
 import { areSynced, endStamps } from '../../command-api/journal-stamps.ts';
@@ -22,6 +23,7 @@ export function wait(session: Session, args: Args, reply: ReplyWriter): void {
   if (Number.isNaN(replicas)) return;
   const timeoutMs = msArgument(args, 2, session.nowMs, reply);
   if (Number.isNaN(timeoutMs)) return;
+  if (session.server.raft !== null) return waitForCopies(session, args, { local: null, replicas, timeoutMs }, reply);
   const { blocked, replication } = session.server;
   // all writes of this connection are before it
   const offset = replication.changedNow();
@@ -41,6 +43,7 @@ export function waitaof(session: Session, args: Args, reply: ReplyWriter): void 
   if (replicas < 0) return reply.error(ERR.NOT_POSITIVE);
   const timeoutMs = msArgument(args, 3, session.nowMs, reply);
   if (Number.isNaN(timeoutMs)) return;
+  if (session.server.raft !== null) return waitForCopies(session, args, { local, replicas, timeoutMs }, reply);
   const { journals, replication } = session.server;
   if (replication.follows) return reply.error(WAITAOF_ON_REPLICA);
   if (local === 1 && !journals.some((journal) => journal.enabled)) return reply.error(NO_JOURNAL);

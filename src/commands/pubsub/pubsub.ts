@@ -63,10 +63,11 @@ function noteCounts(session: Session): void {
 }
 
 export function publish(session: Session, args: Args, isShard: boolean, reply: ReplyWriter): void {
-  const { registry, log } = session.server.pushes;
+  const { registry, log, transactionMessages } = session.server.pushes;
+  const to = session.isExecuting && session.server.raft !== null ? transactionMessages : log;
   if (args.length(1) + args.length(2) > log.maxBytes) return reply.error(MESSAGE_TOO_LONG);
   const { buf, starts, ends } = args;
-  reply.integer(registry.publish(isShard, log, buf, starts[1], ends[1], starts[2], ends[2]));
+  reply.integer(registry.publish(isShard, to, buf, starts[1], ends[1], starts[2], ends[2]));
   session.server.propagate(session, isShard ? 'SPUBLISH' : 'PUBLISH', args, 1);
 }
 

@@ -45,6 +45,8 @@ export function flushall(ctx: CommandContext, args: Args, reply: ReplyWriter): v
 }
 
 export function swapdb(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
+  // a change of leader could leave half of the keys swapped
+  if (ctx.hasRegions) return reply.error(ERR.CROSS_REGION);
   const a = int32Argument(args, 1, reply, 'ERR invalid first DB index');
   if (Number.isNaN(a)) return;
   const b = int32Argument(args, 2, reply, 'ERR invalid second DB index');

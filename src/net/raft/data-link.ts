@@ -94,6 +94,8 @@ class LinkedRegion implements RegionData {
   /** Null: the data does not lead. */
   private cutter: RoundCutter | null = null;
   private description: RegionDescription | null = null;
+  /** A pause is complete when the last reads are confirmed, so that a planned transfer fails none. */
+  private endPause: (() => void) | null = null;
   private appliedAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(link: DataLink, words: RegionWords, shards: ShardRange) {
@@ -149,7 +151,10 @@ class LinkedRegion implements RegionData {
   }
 
   pauseWrites(isPaused: boolean, done: () => void): void {
-    this.ask({ kind: isPaused ? 'pause' : 'resume' }, () => done());
+    this.ask({ kind: isPaused ? 'pause' : 'resume' }, () => {
+      if (isPaused && !this.areReadsConfirmed) this.endPause = done;
+      else done();
+    });
   }
 
   depose(done: (needsRebuild: boolean) => void): void {
@@ -192,6 +197,15 @@ class LinkedRegion implements RegionData {
     if (!isDescribed) words.description.write((this.description = { role, disk, members }));
     words.store(status);
     if (!isDescribed || hasNewLeader) link.ringWorkers();
-    else if (hasConfirmed) link.ringWaiters();
+    else if (hasConfirmed || words.takeCopiesAsked()) link.ringWaiters();
+    if (this.endPause !== null && (!status.serves || this.areReadsConfirmed)) {
+      queueMicrotask(this.endPause);
+      this.endPause = null;
+    }
+  }
+
+  private get areReadsConfirmed(): boolean {
+    const { words } = this;
+    return Object.values(TICKET).every((kind) => words.confirmedTicket(kind) === words.newestTicket(kind));
   }
 }

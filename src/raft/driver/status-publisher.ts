@@ -7,6 +7,8 @@ import type { DriverContext } from './driver-context.ts';
 import type { LogWriter } from './log-writer.ts';
 import type { ReadConfirmations } from './read-confirmations.ts';
 
+const NO_FOLLOWERS: RegionStatus['followers'] = [];
+
 export class StatusPublisher {
   readonly status: RegionStatus = {
     role: 'follower',
@@ -24,6 +26,7 @@ export class StatusPublisher {
     leaseUntilMs: -Infinity,
     freshAtMs: -Infinity,
     disk: 'ok',
+    followers: NO_FOLLOWERS,
   };
   private readonly region: DriverContext;
   private readonly writer: LogWriter;
@@ -57,6 +60,7 @@ export class StatusPublisher {
     status.leaseUntilMs = serving ? serving.leaseUntilMs : -Infinity;
     if (serving) status.freshAtMs = serving.confirmedAtMs;
     else status.freshAtMs = driver.isValid ? core.freshness.at(driver.applied) : -Infinity;
+    status.followers = serving?.followers ?? NO_FOLLOWERS;
     status.disk = this.writer.disk;
     data.publish(status);
   }

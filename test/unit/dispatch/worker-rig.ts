@@ -51,6 +51,7 @@ export interface RigOptions {
   workers?: number;
   shards?: number;
   arenaBytes?: number;
+  hasRaft?: boolean;
   maxMessageBytes?: number;
   /** The journals of one worker, instead of the stubs. */
   journals?: () => Journal[];
@@ -341,6 +342,7 @@ export class WorkerRig {
     const full: Required<RigOptions> = {
       workers: options.workers ?? 1,
       shards: options.shards ?? 1,
+      hasRaft: options.hasRaft ?? false,
       arenaBytes: options.arenaBytes ?? 2 ** 28,
       maxMessageBytes: options.maxMessageBytes ?? 2 ** 30,
       journals: options.journals ?? (() => this.journals as unknown as Journal[]),
@@ -351,6 +353,7 @@ export class WorkerRig {
       workers,
       databases: DATABASES,
       arenaBytes: full.arenaBytes,
+      hasRaft: full.hasRaft,
       hashKey: HASH_KEY,
     });
     this.journals = Array.from({ length: shards }, (_, shard) => new StubJournal(shard));
