@@ -24,7 +24,10 @@ function checkMember(value: string): string | null {
 }
 
 /** The group presents itself as a Redis Cluster. */
-export function redirectsByMoved(settings: { flag(name: 'raft'): boolean; text(name: 'raft-redirect'): string }): boolean {
+export function redirectsByMoved(settings: {
+  flag(name: 'raft'): boolean;
+  text(name: 'raft-redirect'): string;
+}): boolean {
   return settings.flag('raft') && settings.text('raft-redirect') === 'moved';
 }
 
@@ -35,10 +38,37 @@ export const RAFT_SETTINGS = [
     check: checkMember,
   }),
   integer('raft-port', 0, 0, 65535, 'TCP port for the other members. 0 = port + 10000.', AT_START),
-  integer('raft-regions', 1, 1, 64, 'Leaders split regions until there are this many. Each has its own shards and log.', ANY_TIME),
-  choice('raft-redirect', ['proxy', 'moved'], 'proxy', 'A follower passes commands on to the leader, or answers MOVED.', ANY_TIME),
-  integer('raft-wait', 3000, 0, 3_600_000, 'Milliseconds that a command waits for a leader before CLUSTERDOWN.', ANY_TIME),
-  integer('raft-max-staleness', 1000, 0, 3_600_000, 'Greatest age in milliseconds of what a follower shows after READONLY.', ANY_TIME),
+  integer(
+    'raft-regions',
+    1,
+    1,
+    64,
+    'Leaders split regions until there are this many. Each has its own shards and log.',
+    ANY_TIME,
+  ),
+  choice(
+    'raft-redirect',
+    ['proxy', 'moved'],
+    'proxy',
+    'A follower passes commands on to the leader, or answers MOVED.',
+    ANY_TIME,
+  ),
+  integer(
+    'raft-wait',
+    3000,
+    0,
+    3_600_000,
+    'Milliseconds that a command waits for a leader before CLUSTERDOWN.',
+    ANY_TIME,
+  ),
+  integer(
+    'raft-max-staleness',
+    1000,
+    0,
+    3_600_000,
+    'Greatest age in milliseconds of what a follower shows after READONLY.',
+    ANY_TIME,
+  ),
   text('raft-name', 'mymaster', 'The name of the master for Sentinel clients.', ANY_TIME),
   integer(
     'raft-election-timeout',
@@ -56,6 +86,19 @@ export const RAFT_SETTINGS = [
     'A region takes a snapshot when its log has grown by this, and by the size of its last snapshot.',
     ANY_TIME,
   ),
-  size('raft-log-keep', '64mb', 0, LONG_MAX, 'Log that stays before a snapshot, for members that are behind.', ANY_TIME),
-  choice('raft-reads', ['log', 'index', 'lease'], 'index', 'How the leader confirms reads, unless CLIENT CONSISTENCY says otherwise.', ANY_TIME),
+  size(
+    'raft-log-keep',
+    '64mb',
+    0,
+    LONG_MAX,
+    'Log that stays before a snapshot, for members that are behind.',
+    ANY_TIME,
+  ),
+  choice(
+    'raft-reads',
+    ['log', 'index', 'lease'],
+    'index',
+    'How the leader confirms reads, unless CLIENT CONSISTENCY says otherwise.',
+    ANY_TIME,
+  ),
 ] as const;

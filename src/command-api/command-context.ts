@@ -9,12 +9,12 @@
  * Invariant 2: the records of an operation become visible together, after all of them are written (rule "closed records").
  */
 
-import type { RaftWords } from '../raft/raft-memory.ts';
 import { COUNTER } from '../admin/server-counters.ts';
 import type { KeyEvent } from '../keyspace/key-events.ts';
 import type { Keyspace } from '../keyspace/keyspace.ts';
 import { slotOf } from '../keyspace/slot.ts';
 import type { ReadTracking } from '../pubsub/read-tracking.ts';
+import type { RaftWords } from '../raft/raft-memory.ts';
 import type { Args } from '../resp/args.ts';
 import type { ReplyWriter } from '../resp/reply-writer.ts';
 import type { ScriptRuntime } from '../scripting/script-runtime.ts';

@@ -43,7 +43,8 @@ export class JournalTaker extends RecordTaker {
 
   override startForAll(ctx: CommandContext, db: number, argc: number): RecordWriter {
     this.fanOut.clear();
-    for (const ks of ctx.spaces) if (this.wants(ks.shard) && ctx.mayUse(ks.shard)) this.fanOut.add(this.append(ctx, ks, db, argc));
+    for (const ks of ctx.spaces)
+      if (this.wants(ks.shard) && ctx.mayUse(ks.shard)) this.fanOut.add(this.append(ctx, ks, db, argc));
     return this.fanOut.writer;
   }
 

@@ -3,7 +3,6 @@
  * It has no socket. The connection (src/net) sets `peer`, through which the session can act on it.
  */
 
-import { type RaftWords, READ_MODE } from '../raft/raft-memory.ts';
 import type { DeferredCleanup } from '../../native-free-shm/deferred-cleanup.ts';
 import type { Latch } from '../../native-free-shm/latch.ts';
 import type { SnapshotMemoryGauge } from '../../native-free-shm/snapshot-memory-gauge.ts';
@@ -21,6 +20,7 @@ import type { Keyspace } from '../keyspace/keyspace.ts';
 import type { PushHub } from '../pubsub/push-hub.ts';
 import type { Listener, PushPeer, Subscriptions } from '../pubsub/push-listener.ts';
 import type { Tracking } from '../pubsub/tracking-clients.ts';
+import { type RaftWords, READ_MODE } from '../raft/raft-memory.ts';
 import type { ReplicaOptions } from '../replication/replica-options.ts';
 import type { StreamLog } from '../replication/stream-log.ts';
 import type { Args } from '../resp/args.ts';

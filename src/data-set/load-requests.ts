@@ -1,6 +1,5 @@
 /** The acceptor's side of loading: sends each worker its files or shards, and waits for the answers (worker-replay.ts). */
 
-import type { ShardRange } from '../raft/core/raft-types.ts';
 import { statSync } from 'node:fs';
 import type { Log } from '../admin/log.ts';
 import { systemClock } from '../env/clock.ts';
@@ -9,6 +8,7 @@ import { checkShares, UNSUMMED } from '../persistence/rdb-input.ts';
 import type { RdbLoaded } from '../persistence/rdb-load.ts';
 import type { ScanOrder } from '../persistence/recovery.ts';
 import type { ScanResult } from '../persistence/scan.ts';
+import type { ShardRange } from '../raft/core/raft-types.ts';
 import { beginShardLoad } from '../shard/load-progress.ts';
 import type { ShardAccess } from '../shard/shard-access.ts';
 import type { Supervisor } from '../threads/supervisor.ts';

@@ -3,7 +3,6 @@
  * event loop keeps running, clients get LOADING and INFO works. Records run like commands, but without client, gate and journal.
  */
 
-import type { ShardRange } from '../raft/core/raft-types.ts';
 import type { CommandTable } from '../command-api/command.ts';
 import { COMMANDS } from '../commands/command-table.ts';
 import { DONE, type Executor } from '../dispatch/executor.ts';
@@ -19,6 +18,7 @@ import { type LoadSteps, NoRoomForFileError, type RdbLoadParts, rdbLoadSteps, WA
 import { type ScanOrder, TruncatedError } from '../persistence/recovery.ts';
 import { replaySteps } from '../persistence/replay.ts';
 import { scanSteps } from '../persistence/scan.ts';
+import type { ShardRange } from '../raft/core/raft-types.ts';
 import type { Args } from '../resp/args.ts';
 import { ReplyWriter } from '../resp/reply-writer.ts';
 import { noteLoaded } from '../shard/load-progress.ts';

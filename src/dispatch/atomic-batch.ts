@@ -13,10 +13,10 @@
  * Invariant 3: records of nested commands stay staged until `end`, which publishes those of all shards together (rule "closed records").
  */
 
-import type { TransactionMessages } from '../pubsub/transaction-messages.ts';
-import { ERR } from '../command-api/errors.ts';
 import { type Command, REACH } from '../command-api/command.ts';
 import type { CommandContext } from '../command-api/command-context.ts';
+import { ERR } from '../command-api/errors.ts';
+import type { TransactionMessages } from '../pubsub/transaction-messages.ts';
 import type { Args } from '../resp/args.ts';
 import type { ReplyWriter } from '../resp/reply-writer.ts';
 import { INTEREST, SHARD, SHARD_F64 } from '../shard/shared-memory.ts';

@@ -2,8 +2,9 @@
  * The shards whose data the replies of the running batch show, and whether the batch changed data. The outbox delays the replies until
  * these changes are as durable as the policies require (rule "durable before visible", rule "written before the reply").
  */
-import type { DataReplies } from './data-replies.ts';
+
 import type { Command } from '../command-api/command.ts';
+import type { DataReplies } from './data-replies.ts';
 import { WrittenReplies } from './written-replies.ts';
 
 /** As a position: the head of the journal when the batch ends. */

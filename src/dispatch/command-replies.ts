@@ -1,11 +1,12 @@
 /** The end of a command: it is counted, and CLIENT REPLY decides whether its reply is sent. */
-import { usesData } from './region-gate.ts';
+
 import type { Command } from '../command-api/command.ts';
 import { REPLY_MODE } from '../command-api/reply-mode.ts';
 import type { ServerContext, Session } from '../command-api/session.ts';
 import type { ReplyWriter } from '../resp/reply-writer.ts';
 import type { BatchEffects } from './batch-effects.ts';
 import { countCall } from './call-statistics.ts';
+import { usesData } from './region-gate.ts';
 import type { Scripts } from './scripts.ts';
 import { execRefused } from './transactions.ts';
 

@@ -1,6 +1,5 @@
 /** Creates all parts that run commands on one thread. The server's workers, tests and benchmarks use it. */
 
-import { DataReplies } from './data-replies.ts';
 import type { DeferredCleanup } from '../../native-free-shm/deferred-cleanup.ts';
 import { HalfSipHash } from '../../native-free-shm/half-siphash.ts';
 import type { Users } from '../acl/users.ts';
@@ -23,6 +22,7 @@ import { FIRST_WORKER, type SharedMemory } from '../shard/shared-memory.ts';
 import { WaiterQueues } from '../shard/waiter-queues.ts';
 import { BlockedClients } from './blocked-clients.ts';
 import { CommandTiming } from './command-timing.ts';
+import { DataReplies } from './data-replies.ts';
 import { Dispatcher } from './dispatcher.ts';
 import { Evictor } from './evictor.ts';
 import { Executor, type ExecutorParts } from './executor.ts';
@@ -176,7 +176,14 @@ export function createWorker(parts: WorkerParts): Worker {
     one.scripting = parts.scripting;
   }
   const feedReaders = new FeedReaders(blocked, executor.batch, rings.worker);
-  const server = parts.makeContext({ watches, blocked, feedReaders, users: parts.users, propagate: propagator(ctx), raft: access.raft });
+  const server = parts.makeContext({
+    watches,
+    blocked,
+    feedReaders,
+    users: parts.users,
+    propagate: propagator(ctx),
+    raft: access.raft,
+  });
   const timing = new CommandTiming(parts.commands.byId, server, parts.steadyMs, ctx, parts.reply, parts.running);
   const evictor = new Evictor(executor, parts.steadyMs, parts.noteEviction ?? (() => {}));
   const facts = { ...parts.facts, overMemory: () => executor.memory.isRefusing() };

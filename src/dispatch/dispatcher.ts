@@ -9,11 +9,11 @@
  * Invariant 1: a parked session runs no further command until its reply has come, so each client sees its commands run in order. It is
  *              in one place only: PausedCommands, WaitingCommands, ForwardedCommands, BlockedClients, or with the acceptor.
  */
-import { ERR } from '../command-api/errors.ts';
-import { HERE, RegionGate, SEVERAL_REGIONS } from './region-gate.ts';
+
 import type { LatchPriority } from '../../native-free-shm/latch-priority.ts';
 import { COUNTER } from '../admin/server-counters.ts';
 import type { Command, CommandTable } from '../command-api/command.ts';
+import { ERR } from '../command-api/errors.ts';
 import { REPLY_MODE } from '../command-api/reply-mode.ts';
 import type { ServerContext, Session } from '../command-api/session.ts';
 import { FLAG } from '../command-api/spec.ts';
@@ -43,6 +43,7 @@ import { feedMonitors } from './monitor-feed.ts';
 import { PausedCommands } from './paused-commands.ts';
 import { PipelineBatch } from './pipeline-batch.ts';
 import type { ReadyKeys } from './ready-keys.ts';
+import { HERE, RegionGate, SEVERAL_REGIONS } from './region-gate.ts';
 import { RingTransport, type WorkerRings } from './ring-transport.ts';
 import { flagsWithScript } from './script-flags.ts';
 import { Scripts } from './scripts.ts';
@@ -388,7 +389,11 @@ export class Dispatcher {
     const owner = this.ownerOf[shard];
     // it runs here if the shard has just moved to this worker, or if it is too long for a message
     // with Raft, too: the worker that holds a reply must know what the command has read and written
-    if (owner === this.transport.worker || this.regionGate !== null || !this.forwarded.forward(session, command, args, owner))
+    if (
+      owner === this.transport.worker ||
+      this.regionGate !== null ||
+      !this.forwarded.forward(session, command, args, owner)
+    )
       this.waiting.add(session, command, args);
     return PARKED;
   }

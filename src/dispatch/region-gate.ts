@@ -5,11 +5,12 @@
  * A command, EXEC or script uses the keys of one region. Commands on the whole keyspace (DBSIZE, SCAN, FLUSHALL) use several, and each region
  * commits its own part. Function libraries belong to region 0.
  */
-import { followerServes } from '../raft/follower-reads.ts';
+
 import { type Command, REACH } from '../command-api/command.ts';
 import type { CommandContext } from '../command-api/command-context.ts';
 import type { Session } from '../command-api/session.ts';
 import { FLAG } from '../command-api/spec.ts';
+import { followerServes } from '../raft/follower-reads.ts';
 import { MODE, type RaftWords, type RegionWords } from '../raft/raft-memory.ts';
 import { Args } from '../resp/args.ts';
 import type { Executor } from './executor.ts';

@@ -83,7 +83,9 @@ export class RoundApplier {
     executor.runCommand(command, args, reply);
     if (executor.large.active) executor.large.finish(reply);
     if (reply.pos > 0 && reply.buf[0] === MINUS)
-      throw new BadRoundError(`${command.fullName} in shard ${shard}: ${reply.buf.toString('latin1', 1, reply.pos - 2)}`);
+      throw new BadRoundError(
+        `${command.fullName} in shard ${shard}: ${reply.buf.toString('latin1', 1, reply.pos - 2)}`,
+      );
     reply.rewind(0);
   }
 }

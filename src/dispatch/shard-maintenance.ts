@@ -2,10 +2,11 @@
  * Periodic work on shards: removes expired keys, earliest deadline first, frees dropped values, and continues the rehashing of tables. Runs
  * in slices under the latch, and skips a shard whose latch is busy.
  */
-import { MODE } from '../raft/raft-memory.ts';
+
 import type { Latch } from '../../native-free-shm/latch.ts';
 import type { CommandContext } from '../command-api/command-context.ts';
 import { removeExpiredFields, removeExpiredKey } from '../command-api/expired-keys.ts';
+import { MODE } from '../raft/raft-memory.ts';
 import type { Args } from '../resp/args.ts';
 import type { ReplyWriter } from '../resp/reply-writer.ts';
 import { estimateLifetimes } from '../shard/lifetimes.ts';

@@ -1,9 +1,10 @@
 /** Finds the shards of a command's keys: fills `ctx.held`, and hash and shard of each key argument. */
-import { ERR } from '../command-api/errors.ts';
+
 import type { HalfSipHash } from '../../native-free-shm/half-siphash.ts';
 import { type Command, REACH } from '../command-api/command.ts';
 import type { CommandContext } from '../command-api/command-context.ts';
 import { keyPositions } from '../command-api/command-keys.ts';
+import { ERR } from '../command-api/errors.ts';
 import { SHARD_CHOICE } from '../command-api/spec.ts';
 import { MAX_KEY_BYTES } from '../keyspace/entry.ts';
 import { Prefetcher } from '../keyspace/prefetcher.ts';

@@ -9,18 +9,19 @@
  * Invariant 2: no command waits inside EXEC. A command that another thread must answer (BGSAVE, DEBUG RELOAD) runs there after the latches
  *              are released, and its reply is put in its place later (ReplyWithGaps).
  */
-import { READ_MODE } from '../raft/raft-memory.ts';
-import { UNKNOWN_OUTCOME, WIDE_WRITE } from './data-replies.ts';
+
 import { COUNTER } from '../admin/server-counters.ts';
 import type { Command } from '../command-api/command.ts';
 import type { ServerContext, Session } from '../command-api/session.ts';
 import type { Transaction } from '../command-api/transaction.ts';
 import type { SplicedReply } from '../command-api/waiting.ts';
+import { READ_MODE } from '../raft/raft-memory.ts';
 import { Args } from '../resp/args.ts';
 import type { ReplyWriter } from '../resp/reply-writer.ts';
 import { AtomicBatch } from './atomic-batch.ts';
 import { countCall } from './call-statistics.ts';
 import type { CommandTiming } from './command-timing.ts';
+import { UNKNOWN_OUTCOME, WIDE_WRITE } from './data-replies.ts';
 import { DONE, type Executor } from './executor.ts';
 import { feedMonitors } from './monitor-feed.ts';
 import { refuseInExec } from './rights.ts';

@@ -4,8 +4,7 @@
  * Invariant 1: before a command runs it passes the state part of the gate again (rule "decide under the latch").
  * Invariant 2: one command of a thread at a time may request priority for its latches (rule "wait without latches").
  */
-import { SEVERAL_SHARDS } from './shard-router.ts';
-import { HERE, type RegionGate } from './region-gate.ts';
+
 import type { LatchPriority } from '../../native-free-shm/latch-priority.ts';
 import { COUNTER } from '../admin/server-counters.ts';
 import type { SlowLogClient } from '../admin/slow-log.ts';
@@ -24,10 +23,12 @@ import { BUSY, DONE, type Executor, GATE } from './executor.ts';
 import type { ForwardedCommands } from './forwarded-commands.ts';
 import { type GateFacts, isPaused, refuseByFlags, refuseByState } from './gate.ts';
 import type { ReadyKeys } from './ready-keys.ts';
+import { HERE, type RegionGate } from './region-gate.ts';
 import { refuseByRights, refuseRemotely } from './rights.ts';
 import type { RingTransport } from './ring-transport.ts';
 import { flagsWithScript } from './script-flags.ts';
 import type { Scripts } from './scripts.ts';
+import { SEVERAL_SHARDS } from './shard-router.ts';
 import { execRefused, type Transactions } from './transactions.ts';
 
 /** A command requests priority after this number of failed attempts. */

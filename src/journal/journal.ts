@@ -285,9 +285,9 @@ export function publishTransaction(journals: readonly Journal[], count = journal
   if (count <= 1) return;
   const hasMarks = !journals[0].feedsRounds;
   if (hasMarks) {
-  const parts: string[] = [];
-  for (let i = 0; i < count; i++) parts.push(` ${journals[i].shard}:${journals[i].closePart()}`);
-  for (let i = 0; i < count; i++) journals[i].writeMarks(parts);
+    const parts: string[] = [];
+    for (let i = 0; i < count; i++) parts.push(` ${journals[i].shard}:${journals[i].closePart()}`);
+    for (let i = 0; i < count; i++) journals[i].writeMarks(parts);
   }
   journals[0].increase(GLOBAL.txBegun);
   if (hasMarks) journals[0].increase(GLOBAL.partsPublished, count);

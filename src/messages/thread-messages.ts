@@ -1,7 +1,5 @@
 /** Messages between acceptor and workers, sent with postMessage: start, connections, loading, shutdown. */
 
-import type { ShardRange } from '../raft/core/raft-types.ts';
-import type { RegionToWorker } from './region-messages.ts';
 import type { Socket } from 'node:net';
 import type { PipeMemory } from '../../native-free-shm/broadcast-pipe.ts';
 import type { AclLogMemory } from '../acl/acl-log.ts';
@@ -22,12 +20,14 @@ import type { RdbLoaded } from '../persistence/rdb-load.ts';
 import type { ScanOrder } from '../persistence/recovery.ts';
 import type { ScanResult } from '../persistence/scan.ts';
 import type { PubsubMemory } from '../pubsub/pubsub-memory.ts';
+import type { ShardRange } from '../raft/core/raft-types.ts';
 import type { ReplicaOptions } from '../replication/replica-options.ts';
 import type { ReplicaPlace } from '../replication/replica-table.ts';
 import type { ReplicationMemory } from '../replication/replication-memory.ts';
 import type { ScriptStoreMemory } from '../scripting/script-store.ts';
 import type { SharedMemory } from '../shard/shared-memory.ts';
 import type { RaftRequest } from './raft-requests.ts';
+import type { RegionToWorker } from './region-messages.ts';
 import type { RoutingFromWorker, RoutingToWorker } from './routing-messages.ts';
 import type { LoadShare, SyncFromWorker, SyncToWorker } from './sync-messages.ts';
 

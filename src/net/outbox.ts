@@ -17,13 +17,14 @@
  * Invariant 1: the outputs of one connection leave in the order in which they were made.
  * Invariant 2: while ranges are staged, the reply buffer is neither rewound below them nor given away.
  */
-import type { QuorumWaits } from './raft/quorum-waits.ts';
+
 import type { CommandContext } from '../command-api/command-context.ts';
 import type { BatchEffects } from '../dispatch/batch-effects.ts';
 import { withErrors } from '../dispatch/written-replies.ts';
 import type { Journal } from '../journal/journal.ts';
 import type { SharedPushes } from '../pubsub/push-listener.ts';
 import type { ReplyWriter } from '../resp/reply-writer.ts';
+import type { QuorumWaits } from './raft/quorum-waits.ts';
 import type { SyncPacing } from './sync-pacing.ts';
 
 /** Where the outbox sends the output of a connection. */

@@ -1,6 +1,7 @@
 /** Pushes to one connection that have not gone to the outbox yet: in a buffer of their own, or as a range of shared bytes. */
-import { PUSHES } from '../dispatch/data-replies.ts';
+
 import type { BatchEffects } from '../dispatch/batch-effects.ts';
+import { PUSHES } from '../dispatch/data-replies.ts';
 import { ALL_SHARDS } from '../pubsub/event-log.ts';
 import type { SharedPushes } from '../pubsub/push-listener.ts';
 import type { ReplyWriter } from '../resp/reply-writer.ts';

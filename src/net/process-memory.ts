@@ -59,7 +59,10 @@ export function createProcessMemory(
       ...{ databases, rootCount: 2 * databases, arenaBytes, hashKey },
     }),
     settings: settingsMemory,
-    journal: createJournalMemory(shards, { lanes: Math.min(shards - 1, MAX_SYNC_LANES), feedsRounds: settings.flag('raft') }),
+    journal: createJournalMemory(shards, {
+      lanes: Math.min(shards - 1, MAX_SYNC_LANES),
+      feedsRounds: settings.flag('raft'),
+    }),
     clients: createClientRecords(
       workers,
       Math.min(firstWorkers * (settings.number('maxclients') + 64), MAX_CLIENT_RECORDS),

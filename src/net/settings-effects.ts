@@ -70,7 +70,9 @@ const EFFECTS: Readonly<Record<string, (targets: SettingsTargets) => string | nu
   appendfsync: applyPolicies,
   'shard-appendfsync': applyPolicies,
   'durability-rule': ({ settings, access, journalMemory }) =>
-    settings.flag('raft') ? 'with Raft the rules are fixed at the start' : switchRules({ access, memory: journalMemory }, settings.text('durability-rule')),
+    settings.flag('raft')
+      ? 'with Raft the rules are fixed at the start'
+      : switchRules({ access, memory: journalMemory }, settings.text('durability-rule')),
   'maxmemory-policy': ({ settings }) => usageConflict(settings),
   'memory-rule': ({ settings, access }) => {
     const problem = usageConflict(settings);

@@ -59,7 +59,8 @@ export function workerHandlers(worker: WorkerThread): MessageHandlers<ToWorker> 
     },
     scan: ({ order }) => loader.scan(order),
     replay: (request) => loader.replay(request),
-    'load-rdb': ({ path, keepsExpired, share, sumShare, shards }) => loader.loadRdb(path, keepsExpired, share, sumShare, shards),
+    'load-rdb': ({ path, keepsExpired, share, sumShare, shards }) =>
+      loader.loadRdb(path, keepsExpired, share, sumShare, shards),
     'load-records': (request) => loader.loadRecords(request),
     answer: ({ session, reply }) => {
       control.answered(session, reply);

@@ -1,9 +1,10 @@
 /** Copies settings to where a worker's hot code reads them. Runs at the start and after each change of a setting. */
-import { READ_MODE } from '../raft/raft-memory.ts';
+
 import { enumWord } from '../admin/settings-table.ts';
 import { readSizeLimits } from '../commands/server/size-limits-setting.ts';
 import { EVENT_CLASS } from '../keyspace/key-events.ts';
 import { eventBitsOf } from '../pubsub/key-event-records.ts';
+import { READ_MODE } from '../raft/raft-memory.ts';
 import { readConnectionLimits } from './connection-limits.ts';
 import { readEvictionSettings } from './eviction-settings.ts';
 import type { WorkerThread } from './worker-thread.ts';
@@ -31,7 +32,8 @@ export function copySettings(worker: WorkerThread): void {
   dispatcher.ringMode = enumWord('cross-shard', settings.number('cross-shard')) === 'ring';
   executor.ctx.keyChanges.isOn = settings.flag('raft') || mayHoldReplies(worker);
   const { replies } = executor.batch;
-  if (replies !== null) replies.standardMode = READ_MODE[enumWord('raft-reads', settings.number('raft-reads')) as keyof typeof READ_MODE];
+  if (replies !== null)
+    replies.standardMode = READ_MODE[enumWord('raft-reads', settings.number('raft-reads')) as keyof typeof READ_MODE];
   worker.timing.refresh();
   latency.thresholdMs = settings.number('latency-monitor-threshold');
   outbox.watchDrain = latency.thresholdMs > 0 ? (drain) => latency.time('aof-write', drain) : null;

@@ -1,6 +1,5 @@
 /** A worker: its parts, and what its event loop does for them. */
-import type { RoundQueue } from './raft/round-queue.ts';
-import { QuorumWaits } from './raft/quorum-waits.ts';
+
 import type { Socket } from 'node:net';
 import { Counters } from '../../native-free-shm/counters.ts';
 import { DeferredCleanup } from '../../native-free-shm/deferred-cleanup.ts';
@@ -41,6 +40,8 @@ import { handleMessage } from './message-handlers.ts';
 import { Outbox } from './outbox.ts';
 import { runPeriodically } from './periodic-tasks.ts';
 import { RingEnds } from './pool/worker-rings.ts';
+import { QuorumWaits } from './raft/quorum-waits.ts';
+import type { RoundQueue } from './raft/round-queue.ts';
 import { MasterLink } from './replica/master-link.ts';
 import { endRest, Rest } from './rest.ts';
 import { LoadMeter } from './routing/load-meter.ts';

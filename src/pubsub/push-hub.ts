@@ -4,7 +4,7 @@
  * Invariant 1: pushes leave through the connection's outbox, after the replies before them (rule "durable before visible").
  * Invariant 2: a connection that may have missed a record is closed. So a client that stays connected has received everything.
  */
-import { TransactionMessages } from './transaction-messages.ts';
+
 import { takeAll } from '../../native-free-shm/deferred-cleanup.ts';
 import { ReplyWriter } from '../resp/reply-writer.ts';
 import { ChangePushes } from './change-pushes.ts';
@@ -18,6 +18,7 @@ import { ReadTracking } from './read-tracking.ts';
 import { MAX_NAME_BYTES, SubscriptionRegistry, TOPIC } from './subscription-registry.ts';
 import { TrackingClients } from './tracking-clients.ts';
 import { TRACKED } from './tracking-table.ts';
+import { TransactionMessages } from './transaction-messages.ts';
 
 const PUSH = 62;
 const ARRAY = 42;

@@ -13,7 +13,11 @@ export class TransactionMessages {
   }
 
   append(...[kind, , , , a, aStart, aEnd, b, bStart, bEnd]: Parameters<EventLog['append']>): void {
-    this.messages.push({ kind, name: Buffer.from(a.subarray(aStart, aEnd)), text: Buffer.from(b!.subarray(bStart, bEnd)) });
+    this.messages.push({
+      kind,
+      name: Buffer.from(a.subarray(aStart, aEnd)),
+      text: Buffer.from(b!.subarray(bStart, bEnd)),
+    });
   }
 
   /** Under the latches of the operation, after it has published its records. */

@@ -1,5 +1,5 @@
 /** One thread's access to all shards: headers, latches, keyspaces, doorbells and heartbeats in the shared memory. */
-import { RaftWords } from '../raft/raft-memory.ts';
+
 import { Arena } from '../../native-free-shm/arena.ts';
 import { CopyOnWriteStore } from '../../native-free-shm/copy-on-write-store.ts';
 import { DOORBELL_WORDS, Doorbell } from '../../native-free-shm/doorbell.ts';
@@ -12,6 +12,7 @@ import { SnapshotMemoryGauge } from '../../native-free-shm/snapshot-memory-gauge
 import { SizeLimits } from '../datatypes/size-limits.ts';
 import { KeyUsage } from '../keyspace/key-usage.ts';
 import { Keyspace } from '../keyspace/keyspace.ts';
+import { RaftWords } from '../raft/raft-memory.ts';
 import { InterestTable } from './interest-table.ts';
 import { ShardOwners } from './shard-owners.ts';
 import {

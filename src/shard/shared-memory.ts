@@ -12,7 +12,6 @@
  * This memory describes a shard completely, so any thread can serve any key. Sockets, timers and files are not here.
  */
 
-import { createRaftMemory, type RaftMemory } from '../raft/raft-memory.ts';
 import { type ArenaMemory, createArenaMemory } from '../../native-free-shm/arena.ts';
 import { type CopyOnWriteMemory, createCopyOnWriteMemory } from '../../native-free-shm/copy-on-write-store.ts';
 import { DOORBELL_WORDS } from '../../native-free-shm/doorbell.ts';
@@ -21,6 +20,7 @@ import { LATCH_PRIORITY_WORDS } from '../../native-free-shm/latch-priority.ts';
 import { SNAPSHOT_GAUGE_WORDS } from '../../native-free-shm/snapshot-memory-gauge.ts';
 import { rootsBytes } from '../keyspace/keyspace.ts';
 import { createSlotMap } from '../keyspace/slot.ts';
+import { createRaftMemory, type RaftMemory } from '../raft/raft-memory.ts';
 import { createInterestMemory, type InterestMemory } from './interest-memory.ts';
 import { createShardOwners } from './shard-owners.ts';
 

@@ -75,19 +75,24 @@ export async function runDeposal(group: RaftGroup, start: Partial<StartOptions> 
 /** False: the node did not lead until all commands had run. */
 async function checkHeldOutput(group: RaftGroup, leader: ServerProcess): Promise<boolean> {
   const names = [...new Set([...Object.keys(BEFORE), ...Object.keys(LONELY)])];
-  const clients = Object.fromEntries(await Promise.all(names.map(async (name) => [name, await leader.connect()] as const)));
+  const clients = Object.fromEntries(
+    await Promise.all(names.map(async (name) => [name, await leader.connect()] as const)),
+  );
   const subscriber = await leader.connect(3);
   subscriber.send('PSUBSCRIBE *\r\nSUBSCRIBE news\r\n');
   const early = new Map(Object.entries(BEFORE).map(([name, all]) => [name, clients[name].pipeline(all.map(wordsOf))]));
   for (const replies of early.values()) replies.catch(() => {});
   const leads = async () => (await raftInfo(leader))['raft_role'] === 'leader';
   await group.until('blocked clients', async () => {
-    const isReady = /blocked_clients:3/.test(String(await ask(leader, 'INFO', 'clients'))) && subscriber.pushes.length === 2;
+    const isReady =
+      /blocked_clients:3/.test(String(await ask(leader, 'INFO', 'clients'))) && subscriber.pushes.length === 2;
     return isReady || !(await leads());
   });
   await Promise.all(group.others(leader).map((node) => node.kill()));
   const lonely = Object.entries(LONELY);
-  const replies = await Promise.all(lonely.map(([name, steps]) => clients[name].pipeline(steps.map(([sent]) => wordsOf(sent)))));
+  const replies = await Promise.all(
+    lonely.map(([name, steps]) => clients[name].pipeline(steps.map(([sent]) => wordsOf(sent)))),
+  );
   if (JSON.stringify(replies).includes('CLUSTERDOWN')) return false;
   for (const [i, [name, steps]] of lonely.entries())
     expect(replies[i].map(shortly), `replies of ${name}`).toEqual(steps.map(([, outcome]) => outcome));

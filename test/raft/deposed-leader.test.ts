@@ -15,16 +15,28 @@ const FAULTS: [name: string, finding: string, Plant][] = [
   [
     'a reply before the commit',
     'replies of',
-    { file: 'src/raft/round-cutter.ts', text: 'words.storeWritten(start + length);', replacement: 'words.storeWritten(start + length); words.storeDurable(start + length);' },
+    {
+      file: 'src/raft/round-cutter.ts',
+      text: 'words.storeWritten(start + length);',
+      replacement: 'words.storeWritten(start + length); words.storeDurable(start + length);',
+    },
   ],
   ['a read without proof', 'replies of reader', { file: WAITS, text: 'return all;', replacement: 'return stamps;' }],
-  ['a push of a lost write', 'pushes', { file: WAITS, text: 'shard === PUSHES && isCommitted', replacement: 'shard === PUSHES' }],
+  [
+    'a push of a lost write',
+    'pushes',
+    { file: WAITS, text: 'shard === PUSHES && isCommitted', replacement: 'shard === PUSHES' },
+  ],
   [
     'a served client that counts as a reader',
     'replies of served',
     { file: 'src/dispatch/data-replies.ts', text: 'open.length > 1 ? WIDE_WRITE : shard', replacement: 'READ' },
   ],
-  ['no rebuild', 'data of the deposed leader', { file: TASKS, text: 'journal.head() > journal.durable()', replacement: 'false' }],
+  [
+    'no rebuild',
+    'data of the deposed leader',
+    { file: TASKS, text: 'journal.head() > journal.durable()', replacement: 'false' },
+  ],
   [
     'a library that survives the rebuild',
     'data of the deposed leader',

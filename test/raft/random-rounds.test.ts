@@ -42,22 +42,26 @@ function unlessLost(error: unknown): Buffer[] {
   throw error;
 }
 
-test.each([1, 2])('random commands leave the same data on all nodes, with %i regions', async (regions) => {
-  await group.start(3, { ...OPTIONS, 'raft-regions': regions });
-  let succeeded = 0;
-  for (let step = 1; step <= STEPS; step++) {
-    const leader = await group.leader();
-    const clients = await Promise.all(Array.from({ length: CLIENTS }, () => leader.connect()));
-    const sent = fc.sample(PIPELINE, { seed: SEED + step, numRuns: CLIENTS, unbiased: true });
-    const replies = Promise.all(clients.map((client, at) => client.pipelineRaw(sent[at]).catch(unlessLost)));
-    if (step % STEPS_PER_EVENT === 0) await EVENTS[(step / STEPS_PER_EVENT - 1) % EVENTS.length](leader);
-    succeeded += (await replies).flat().filter((reply) => !String(reply).startsWith('-')).length;
-    for (const client of clients) client.close();
-    await untilSameData(group, `in step ${step}; ${REPLAY}`);
-  }
-  expect(succeeded).toBeGreaterThan(30 * STEPS);
-  expect(group.logs(), REPLAY).not.toContain('BUG');
-  const info = await raftInfo(await group.leader());
-  expect(Number(info['raft_term'])).toBeGreaterThan(1);
-  expect(Number(info['raft_snapshot_index'])).toBeGreaterThan(10);
-}, 10_000 * STEPS);
+test.each([1, 2])(
+  'random commands leave the same data on all nodes, with %i regions',
+  async (regions) => {
+    await group.start(3, { ...OPTIONS, 'raft-regions': regions });
+    let succeeded = 0;
+    for (let step = 1; step <= STEPS; step++) {
+      const leader = await group.leader();
+      const clients = await Promise.all(Array.from({ length: CLIENTS }, () => leader.connect()));
+      const sent = fc.sample(PIPELINE, { seed: SEED + step, numRuns: CLIENTS, unbiased: true });
+      const replies = Promise.all(clients.map((client, at) => client.pipelineRaw(sent[at]).catch(unlessLost)));
+      if (step % STEPS_PER_EVENT === 0) await EVENTS[(step / STEPS_PER_EVENT - 1) % EVENTS.length](leader);
+      succeeded += (await replies).flat().filter((reply) => !String(reply).startsWith('-')).length;
+      for (const client of clients) client.close();
+      await untilSameData(group, `in step ${step}; ${REPLAY}`);
+    }
+    expect(succeeded).toBeGreaterThan(30 * STEPS);
+    expect(group.logs(), REPLAY).not.toContain('BUG');
+    const info = await raftInfo(await group.leader());
+    expect(Number(info['raft_term'])).toBeGreaterThan(1);
+    expect(Number(info['raft_snapshot_index'])).toBeGreaterThan(10);
+  },
+  10_000 * STEPS,
+);

@@ -14,23 +14,43 @@ test('WAIT and WAITAOF count the followers that have the last write', async () =
   const [slow] = group.others(leader);
   const client = await leader.connect();
   slow.signal('SIGSTOP');
-  const replies = await client.pipeline([['SET', 'k', 1], ['WAIT', 1, 0], ['WAIT', 2, 10]]);
+  const replies = await client.pipeline([
+    ['SET', 'k', 1],
+    ['WAIT', 1, 0],
+    ['WAIT', 2, 10],
+  ]);
   slow.signal('SIGCONT');
   expect(replies).toEqual(['OK', 1, 1]);
   expect(await client.call('WAITAOF', 1, 2, 0)).toEqual([1, 2]);
 });
 
 test('replicas are refused', async () => {
-  expect(await ask(await group.leader(), 'PSYNC', '?', -1)).toEqual(new ReplyError(expect.stringContaining('no replicas')));
+  expect(await ask(await group.leader(), 'PSYNC', '?', -1)).toEqual(
+    new ReplyError(expect.stringContaining('no replicas')),
+  );
 });
 
 test('the messages of a transaction arrive, and applied rounds invalidate client caches', async () => {
   const leader = await group.leader();
-  const [writer, subscriber, cache] = await Promise.all([leader.connect(), leader.connect(3), group.others(leader)[0].connect(3)]);
+  const [writer, subscriber, cache] = await Promise.all([
+    leader.connect(),
+    leader.connect(3),
+    group.others(leader)[0].connect(3),
+  ]);
   subscriber.send('SUBSCRIBE news\r\n');
   await subscriber.must('PING');
-  await cache.pipeline([['CLIENT', 'CONSISTENCY', 'STALE', 600_000], ['CLIENT', 'TRACKING', 'ON'], ['GET', 'cached']]);
-  await writer.pipeline([['MULTI'], ['SET', 'cached', 1], ['PUBLISH', 'news', 'a'], ['EXEC'], ['PUBLISH', 'news', 'b']]);
+  await cache.pipeline([
+    ['CLIENT', 'CONSISTENCY', 'STALE', 600_000],
+    ['CLIENT', 'TRACKING', 'ON'],
+    ['GET', 'cached'],
+  ]);
+  await writer.pipeline([
+    ['MULTI'],
+    ['SET', 'cached', 1],
+    ['PUBLISH', 'news', 'a'],
+    ['EXEC'],
+    ['PUBLISH', 'news', 'b'],
+  ]);
   await group.until('the pushes', () => subscriber.pushes.length === 3 && cache.pushes.length > 0);
   expect(subscriber.pushes.slice(1).map(({ items }) => items[2])).toEqual(['a', 'b']);
   expect(cache.pushes[0].items).toEqual(['invalidate', ['cached']]);

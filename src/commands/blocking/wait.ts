@@ -1,6 +1,5 @@
 /** WAIT and WAITAOF. */
 
-import { waitForCopies } from './quorum-wait.ts';
 import { ERR } from '../../command-api/errors.ts';
 import { longArgument } from '../../command-api/integer-arguments.ts';
 import { areSynced, endStamps } from '../../command-api/journal-stamps.ts';
@@ -8,6 +7,7 @@ import type { Session } from '../../command-api/session.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { msArgument } from './blocking.ts';
+import { waitForCopies } from './quorum-wait.ts';
 
 const LOCAL_RANGE = 'ERR value is out of range, value must between 0 and 1';
 const WAIT_ON_REPLICA =

@@ -28,7 +28,11 @@ import type { Acceptor } from '../acceptor.ts';
 /** Returns a function that runs tasks one after the other. */
 function taskQueue(): <T>(task: () => Promise<T>) => Promise<T> {
   let last: Promise<unknown> = Promise.resolve();
-  return (task) => (last = last.then(task));
+  return (task) => {
+    const result = last.then(task);
+    last = result;
+    return result;
+  };
 }
 
 export class RegionTasks {
@@ -73,7 +77,8 @@ export class RegionTasks {
       else await this.changes(() => this[order.kind as 'open' | 'lead' | 'pause' | 'resume'](order));
       return {};
     } catch (error) {
-      if (error instanceof DamageError || (error instanceof Error && 'syscall' in error)) return { problem: error.message };
+      if (error instanceof DamageError || (error instanceof Error && 'syscall' in error))
+        return { problem: error.message };
       throw error;
     }
   }
@@ -117,7 +122,8 @@ export class RegionTasks {
       acceptor.supervisor.send(0, { kind: 'region-step', step: 'empty', shards });
       await acceptor.supervisor.next(0, 'region-stepped');
     });
-    if (path !== null) await this.loads(() => loadRdbFile(path, { keepsExpired: true, checksSums: true, shards }, acceptor));
+    if (path !== null)
+      await this.loads(() => loadRdbFile(path, { keepsExpired: true, checksSums: true, shards }, acceptor));
     await this.changes(() => this.setMode(region, MODE.following, () => recountByRules(acceptor.access)));
   }
 
@@ -135,7 +141,11 @@ export class RegionTasks {
     const cut = await snapshots.cut(noteHeads, null, shards);
     begun({ heads });
     const name = basename(path);
-    const { problem } = await snapshots.write(cut!, [{ shards, folder: dirname(path), workingName: name, finalName: name }], false);
+    const { problem } = await snapshots.write(
+      cut!,
+      [{ shards, folder: dirname(path), workingName: name, finalName: name }],
+      false,
+    );
     return problem === '' ? {} : { problem };
   }
 

@@ -76,7 +76,9 @@ export class StatusPublisher {
     const { members } = this.region.core.log;
     this.status.members = members;
     this.region.peers.setMembers(members);
-    const names = members.nodes.map((node) => `${node.id} at ${node.host}:${node.port}${node.isVoter ? '' : ' (learner)'}`);
+    const names = members.nodes.map(
+      (node) => `${node.id} at ${node.host}:${node.port}${node.isVoter ? '' : ' (learner)'}`,
+    );
     this.region.report(`the members are ${names.join(', ')}`);
   }
 }

@@ -55,7 +55,10 @@ export class DataRig {
   private replayExecutor(): Executor {
     const { access, executor } = this.worker;
     const { args, reply, counters, random32, listeners, scripting } = executor.ctx;
-    const ctx = Object.assign(new CommandContext({ ...access, args, reply, counters, random32 }), { listeners, scripting });
+    const ctx = Object.assign(new CommandContext({ ...access, args, reply, counters, random32 }), {
+      listeners,
+      scripting,
+    });
     return new Executor({
       ...{ ...access, ctx, commands: executor.commands, memory: executor.memory, journals: this.journals },
       doorbell: access.doorbells[FIRST_WORKER],

@@ -111,20 +111,23 @@ describe('a node that does not lead', () => {
     expect(follower.cut()).toBeNull();
   });
 
-  test.each([MODE.paused, MODE.deposed, MODE.following])('runs no write that has waited for a latch: mode %i', (mode) => {
-    const node = new DataRig(MODE.leading);
-    const { worker, rig } = node;
-    const clients = [worker.connect(), worker.connect(), worker.connect()];
-    rig.outside.latches[0].tryAcquire();
-    worker.send(clients[0], 'SET', A, 1);
-    worker.send(clients[1], 'EVAL', "redis.call('SET', KEYS[1], 1)", 1, A);
-    for (const words of [['MULTI'], ['SET', A, 1], ['EXEC']]) worker.send(clients[2], ...words);
-    node.setMode(mode);
-    rig.outside.latches[0].release();
-    rig.poll();
-    for (const { replies } of clients) expect(replies.at(-1)).toContain('CLUSTERDOWN');
-    expect(node.cut()).toBeNull();
-  });
+  test.each([MODE.paused, MODE.deposed, MODE.following])(
+    'runs no write that has waited for a latch: mode %i',
+    (mode) => {
+      const node = new DataRig(MODE.leading);
+      const { worker, rig } = node;
+      const clients = [worker.connect(), worker.connect(), worker.connect()];
+      rig.outside.latches[0].tryAcquire();
+      worker.send(clients[0], 'SET', A, 1);
+      worker.send(clients[1], 'EVAL', "redis.call('SET', KEYS[1], 1)", 1, A);
+      for (const words of [['MULTI'], ['SET', A, 1], ['EXEC']]) worker.send(clients[2], ...words);
+      node.setMode(mode);
+      rig.outside.latches[0].release();
+      rig.poll();
+      for (const { replies } of clients) expect(replies.at(-1)).toContain('CLUSTERDOWN');
+      expect(node.cut()).toBeNull();
+    },
+  );
 
   test('hands no element to a blocked client, and breaks watches', () => {
     const [leader, node] = [new DataRig(MODE.leading), new DataRig(MODE.leading)];
@@ -154,7 +157,13 @@ describe('with two regions', () => {
   test('nothing atomic uses both', () => {
     const node = divided(MODE.leading);
     const script = (call: string) => ['EVAL', `return redis.call(${call})`, 1, A];
-    const commands = [['MGET', A, B], ['SWAPDB', 0, 1], ['SORT', A, 'BY', 'w*'], script(`'DEL', '${B}'`), script("'FLUSHALL'")];
+    const commands = [
+      ['MGET', A, B],
+      ['SWAPDB', 0, 1],
+      ['SORT', A, 'BY', 'w*'],
+      script(`'DEL', '${B}'`),
+      script("'FLUSHALL'"),
+    ];
     for (const words of commands) expect(node.send(...words), words.join(' ')).toMatch(/^-CROSSSLOT/);
     for (const words of [['WATCH', A], ['MULTI'], ['DEL', B]]) node.send(...words);
     expect(node.send('EXEC')).toContain('CROSSSLOT');
