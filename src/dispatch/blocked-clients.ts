@@ -390,11 +390,13 @@ export class BlockedClients implements WaitingClients {
     this.clients.setFlag(session.record, CLIENT_FLAG.waiting, false);
     for (const shard of shards) executor.batch.touch(shard);
     // also a timeout shows something: that the keys were empty
-    for (const { shard } of blocked.requests) executor.batch.touch(shard);
+    for (const { shard } of blocked.requests) {
+      executor.batch.touch(shard);
+      executor.batch.replies?.noteUse(shard);
+    }
     const start = reply.mark();
     if (wrote) executor.batch.noteWrite(command, start);
     if (wrote) executor.batch.replies?.noteServed(session, shards);
-    for (const { shard } of blocked.requests) executor.batch.replies?.noteUse(shard);
     const kept = reply.resp;
     reply.resp = session.resp;
     write(reply);

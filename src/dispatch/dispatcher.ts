@@ -386,14 +386,11 @@ export class Dispatcher {
   }
 
   private forward(session: Session, command: Command, args: Args, shard: number): typeof PARKED {
+    // with Raft the worker that holds a reply must know what the command has read and written
+    if (this.regionGate !== null) return this.wait(session, command, args);
     const owner = this.ownerOf[shard];
     // it runs here if the shard has just moved to this worker, or if it is too long for a message
-    // with Raft, too: the worker that holds a reply must know what the command has read and written
-    if (
-      owner === this.transport.worker ||
-      this.regionGate !== null ||
-      !this.forwarded.forward(session, command, args, owner)
-    )
+    if (owner === this.transport.worker || !this.forwarded.forward(session, command, args, owner))
       this.waiting.add(session, command, args);
     return PARKED;
   }

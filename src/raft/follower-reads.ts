@@ -1,5 +1,6 @@
 /** When a follower may serve a read. A token names a commit index for each region: `0:17,1:4`. */
 import { MODE, READ_MODE, type RegionWords, STATUS } from './raft-memory.ts';
+import { parentOfRegion } from './region-layout.ts';
 
 /** The choice of a connection. Session describes the fields. */
 export interface ReadChoice {
@@ -29,10 +30,10 @@ export function parseToken(token: string): number[] | null {
 let lastToken = '';
 let lastIndexes: number[] = [];
 
-/** A region that the token does not name was split off later, so it began with all that the token covers. */
+/** A region that the token does not name was split off later, and its log begins with that of its parent. */
 function indexIn(token: string, region: number): number {
   if (token !== lastToken) lastIndexes = parseToken((lastToken = token))!;
-  return lastIndexes[region] ?? 0;
+  return lastIndexes[region] ?? (region === 0 ? 0 : indexIn(token, parentOfRegion(region)));
 }
 
 export function followerServes({ mode, status, number }: RegionWords, choice: ReadChoice, steadyMs: number): boolean {
