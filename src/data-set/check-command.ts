@@ -1,11 +1,14 @@
 /** `skein check <file …>`: verifies files of a data set, and cuts off a torn end on request. */
+import { raftFolder } from '../admin/settings-raft.ts';
+import { checkNodeFolder } from '../raft/store/folder-check.ts';
+import { IDENTITY_FILE } from '../raft/store/node-identity.ts';
 import { readSync } from 'node:fs';
 import { totalmem } from 'node:os';
 import { join, resolve } from 'node:path';
 import { DamagedRdbError } from '../datatypes/rdb-reader.ts';
 import { OPEN, realDirectory, systemFiles } from '../env/files.ts';
 import { RdbValueReader, READ } from '../keyspace/rdb-value-reader.ts';
-import { type CheckedFile, checkFile } from '../persistence/file-check.ts';
+import { type CheckedFile, checkFile, type RecordValidators } from '../persistence/file-check.ts';
 import type { ValueValidator } from '../persistence/rdb-survey.ts';
 import { ShardAccess } from '../shard/shard-access.ts';
 import { arenaRoom, createSharedMemory } from '../shard/shared-memory.ts';
@@ -18,7 +21,7 @@ const BLOCKS_PER_STEP = 4096;
 const USAGE = `Usage: skein check [--fix] [--yes] <file> ...
 
 Verifies append-only files (of Skein and of Redis), RDB files, and manifests with all files that they name. For a folder it
-verifies the manifests in it, or else its RDB files and its appendonlydir. Exit status 0: all files are valid.
+verifies the manifests in it, or else its RDB files and its appendonlydir or raft. Exit status 0: all files are valid.
   --fix   cut off the torn end of a last file, after asking
   --yes   do not ask
 Stop the server first. Two faults are found only when a server starts: a key that occurs twice in an RDB file, and a record with
@@ -51,8 +54,7 @@ export function runCheck(args: readonly string[]): number {
         process.stdout.write(`${path}: this folder has no manifest and no RDB file\n`);
         allValid = false;
       }
-      for (const file of files)
-        for (const checked of checkFile(systemFiles, file, validators)) allValid = report(checked, options) && allValid;
+      for (const file of files) for (const checked of check(file, validators)) allValid = report(checked, options) && allValid;
     } catch (error) {
       if (!(error instanceof Error && 'syscall' in error)) throw error;
       process.stdout.write(`${path}: ${error.message}\n`);
@@ -61,6 +63,15 @@ export function runCheck(args: readonly string[]): number {
   }
   process.stdout.write(allValid ? 'All files are valid\n' : 'Not all files are valid\n');
   return allValid ? 0 : 1;
+}
+
+function check(path: string, validators: RecordValidators): Iterable<CheckedFile> {
+  const checkOne = (file: string) => checkFile(systemFiles, file, validators);
+  return isNodeFolder(path) ? checkNodeFolder(systemFiles, path, checkOne) : checkOne(path);
+}
+
+function isNodeFolder(path: string): boolean {
+  return systemFiles.exists(join(path, IDENTITY_FILE));
 }
 
 /** Reads a value like a start does, into temporary memory, and frees it. */
@@ -82,7 +93,8 @@ function valueValidator(): ValueValidator {
 
 /** The files to check for `path`: of a folder of append-only files its manifests; of a server's `dir` those, and its RDB files. */
 function filesOf(path: string): string[] {
-  if (realDirectory(path) === null) return [path];
+  if (realDirectory(path) === null || isNodeFolder(path)) return [path];
+  if (isNodeFolder(raftFolder(path))) return [raftFolder(path), ...pathsIn(path, '.rdb')];
   const manifests = pathsIn(path, '.manifest');
   if (manifests.length > 0) return manifests;
   const journals = join(path, 'appendonlydir');

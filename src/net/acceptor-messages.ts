@@ -89,6 +89,7 @@ async function listen({ listeners }: Acceptor): Promise<string> {
 /** DEBUG RELOAD and LOADAOF: drops the data and loads it again. Returns the reply. */
 async function reload(acceptor: Acceptor, loadsAof: boolean): Promise<string> {
   const { access, supervisor, snapshots, memory, settings, log } = acceptor;
+  if (acceptor.raft !== null) return '-ERR A member of a Raft group loads its data only at the start\r\n';
   if ((access.stateBits() & LOADING_BITS) !== 0) return '-LOADING the data set is being loaded already\r\n';
   // the final snapshot would have only the keys that are loaded by then
   if (acceptor.shutdown.hasBegun) return '-ERR The server is shutting down\r\n';

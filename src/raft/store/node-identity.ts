@@ -1,5 +1,5 @@
-/** The folder of a node, and the file that says who the node is. The file is written once, as the last step of the first start. */
-import { random32 } from '../../env/random.ts';
+/** The folder of a node, and the file that says who the node is. The file is written as the last step of the first start. */
+import { random32, randomHex } from '../../env/random.ts';
 import { damage } from './store-disk.ts';
 import { type Files, replaceFile } from '../../env/files.ts';
 import { UnknownDataError } from '../../persistence/damage.ts';
@@ -26,6 +26,12 @@ export interface NodeIdentity {
   readonly node: NodeId;
   /** Begins the checksums of the log, so that no client can write a value that looks like a round. */
   readonly salt: number;
+  /** Set by `raft-rescue`: the id of the group before, and whether the logs name this node as the only member yet. */
+  readonly rescue?: { readonly from: string; readonly isDone: boolean };
+}
+
+export function newGroupKeys(): Pick<GroupFacts, 'id' | 'secret'> {
+  return { id: randomHex(16), secret: randomHex(32) };
 }
 
 export function newNodeId(): NodeId {

@@ -51,7 +51,7 @@ export class RaftNode {
   private async saveOldData(tasks: RegionTasks, { log, startup }: Acceptor): Promise<string | null> {
     const path = `${this.folder}/first-data.rdb`;
     systemFiles.remove(path);
-    const failed = ({ message }: Error) => startup.fatal(`The data cannot be written for the new group: ${message}`);
+    const failed = (error: unknown) => startup.fail('The group cannot be made', error);
     if (!(await tasks.saveOldData(path).catch(failed))) return null;
     log.line('notice', 'The new group begins with the data of this directory. Its old files are not used again.');
     return path;

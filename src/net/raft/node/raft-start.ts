@@ -1,23 +1,24 @@
 /** What a member must know before the shared memory is created: who it is, and the facts of its group. */
+import { rescueIfWanted } from './group-rescue.ts';
 import { prepareNewFolder } from '../../../raft/store/file-store.ts';
 import { transportOf } from '../peers/peer-transport.ts';
 import { chmodSync } from 'node:fs';
 import { resolve } from 'node:path';
 import type { LoadedSettings } from '../../../admin/settings-parser.ts';
-import { raftFolder } from '../../../admin/settings-raft.ts';
+import { EXCLUDED_BY_RAFT, raftFolder } from '../../../admin/settings-raft.ts';
 import { SettingsStore } from '../../../admin/settings-store.ts';
 import { settingByName } from '../../../admin/settings-table.ts';
 import { placeOf } from '../../../data-set/data-directory.ts';
 import { claimFolder } from '../../../data-set/folder-claim.ts';
 import { systemFiles } from '../../../env/files.ts';
 import type { Host } from '../../../env/host.ts';
-import { random32, randomHex } from '../../../env/random.ts';
+import { random32 } from '../../../env/random.ts';
 import { TOP_MANIFEST } from '../../../persistence/data-set.ts';
 import { findRedisJournal } from '../../../persistence/redis-files.ts';
 import {
   type GroupFacts,
   type NodeIdentity,
-  newNodeId,
+  newGroupKeys, newNodeId,
   readIdentity,
   writeIdentity,
 } from '../../../raft/store/node-identity.ts';
@@ -62,8 +63,9 @@ async function findNode(
   const stored = readIdentity(systemFiles, folder);
   if (stored !== null) {
     checkFit(given, stored.group);
-    return new RaftNode(folder, stored, false);
+    return new RaftNode(folder, await rescueIfWanted(folder, stored, settings, log), false);
   }
+  if (settings.text('raft-rescue') !== '') throw new RaftStartError(`raft-rescue finds no member in ${folder}`);
   const founds = settings.text('raft-join') === '';
   if (!founds) refuseOldData(settings);
   prepareNewFolder(systemFiles, folder);
@@ -76,8 +78,8 @@ async function findNode(
 }
 
 function conflictOf(settings: SettingsStore): string | null {
-  if (settings.text('replicaof') !== '') return 'The settings raft and replicaof exclude each other';
-  if (settings.flag('cluster-ports')) return 'The settings raft and cluster-ports exclude each other';
+  const excluded = EXCLUDED_BY_RAFT.find((name) => settings.value(name) !== settingByName(name)!.defaultValue);
+  if (excluded !== undefined) return `The settings raft and ${excluded} exclude each other`;
   if (settings.number(clientPortSetting(settings)) === 0) return 'Raft needs port, or tls-port with tls-cluster yes';
   return raftPort(settings) > 65535 ? 'The port is too high for the default of raft-port. Set raft-port.' : null;
 }
@@ -106,7 +108,8 @@ function refuseOldData(settings: SettingsStore): void {
 /** The number of shards may still be 0: `RaftNode.start` knows it. */
 function newIdentity(settings: SettingsStore): NodeIdentity {
   const group: GroupFacts = {
-    ...{ id: randomHex(16), secret: randomHex(32), hashKey: [random32() | 0, random32() | 0] },
+    ...newGroupKeys(),
+hashKey: [random32() | 0, random32() | 0],
     ...{ shards: settings.number('shards'), databases: settings.number('databases') },
     electionMs: settings.number('raft-election-timeout'),
   };

@@ -28,6 +28,7 @@ export class FrameSocket {
   private silentMs = 0;
   private hasSent = false;
   private isTrusted = false;
+  private readonly mostUntrustedBytes: number;
   private chunks: Buffer[] = [];
   private chunkBytes = 0;
   private neededBytes = HEADER_BYTES;
@@ -39,7 +40,8 @@ export class FrameSocket {
   };
 
   /** `trust` must follow within `handshakeMs`. */
-  constructor(socket: Socket, handshakeMs: number) {
+  constructor(socket: Socket, handshakeMs: number, mostUntrustedBytes = Number.POSITIVE_INFINITY) {
+    this.mostUntrustedBytes = mostUntrustedBytes;
     this.socket = socket;
     this.patienceMs = handshakeMs;
     ({ promise: this.closed, resolve: this.resolveClosed } = Promise.withResolvers<string>());
@@ -99,7 +101,6 @@ export class FrameSocket {
   /** Tells the other side why it should close the connection. Closing it here could discard the text. */
   refuse(problem: string): void {
     this.sendJson({ problem });
-    this.isTrusted = false;
     this.follow(() => {});
   }
 
@@ -120,6 +121,7 @@ export class FrameSocket {
 
   private receive(chunk: Buffer): void {
     if (this.isTrusted) this.silentMs = 0;
+    else if (this.socket.bytesRead > this.mostUntrustedBytes) return this.close('the handshake is too long');
     this.chunks.push(chunk);
     if ((this.chunkBytes += chunk.length) < this.neededBytes) return;
     const bytes = this.chunks.length === 1 ? chunk : Buffer.concat(this.chunks);

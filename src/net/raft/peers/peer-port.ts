@@ -7,6 +7,7 @@ import type { Transport } from './peer-transport.ts';
 
 /** Strangers must not use up the file descriptors. The oldest goes first, so they cannot keep a member out by waiting. */
 const MOST_STRANGERS = 64;
+const MOST_STRANGER_BYTES = 32 * 1024;
 const LEAST_LINK_PATIENCE_MS = 1250;
 /** For all that costs more to begin again than a link. */
 const LONG_PATIENCE_MS = 10_000;
@@ -47,7 +48,7 @@ export class PeerPort {
     if (strangers.size >= MOST_STRANGERS && strangers.delete(oldest)) oldest.destroy();
     strangers.add(socket);
     socket.on('error', () => {}).on('close', () => strangers.delete(socket));
-      const frames = new FrameSocket(this.transport.accept(socket), LONG_PATIENCE_MS);
+      const frames = new FrameSocket(this.transport.accept(socket), LONG_PATIENCE_MS, MOST_STRANGER_BYTES);
       answerGreeting(frames, this.own).then(
         (hello) => {
           strangers.delete(socket);

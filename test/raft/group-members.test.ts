@@ -1,0 +1,123 @@
+/** Real processes join a group, hand over, leave it, and come back. */
+import { readdirSync, rmSync } from 'node:fs';
+import { afterEach, beforeEach, expect, test } from 'vitest';
+import { freePort } from '../server/free-port.ts';
+import { frame } from '../server/resp-client.ts';
+import type { ServerProcess } from '../server/server-process.ts';
+import { tlsOptions } from '../server/tls-server.ts';
+import { NotedWrites } from './noted-writes.ts';
+import { ask, CALM, RaftGroup, raftInfo } from './raft-group.ts';
+
+const group = new RaftGroup();
+let writes: NotedWrites;
+beforeEach(() => {
+  writes = new NotedWrites(group);
+});
+afterEach(() => group.removeAll());
+
+const field = async (node: ServerProcess, name: string) => (await raftInfo(node))[`raft_${name}`];
+
+/** A busy machine can make an attempt fail. */
+const takeOver = (node: ServerProcess) =>
+  group.until('CLUSTER FAILOVER', async () => (await ask(node, 'CLUSTER', 'FAILOVER')) === 'OK');
+
+async function forget(at: ServerProcess, id: string): Promise<void> {
+  await group.until('CLUSTER FORGET', async () => /OK|Unknown node/.test(JSON.stringify(await ask(at, 'CLUSTER', 'FORGET', id))));
+}
+
+test('three nodes keep all writes over a hand-over, a shutdown, a killed leader and a restart of all', async () => {
+  const [first, second] = await group.start(3);
+  await writes.write(first);
+  await takeOver(second);
+  await writes.write(first);
+  const stopped = await group.leader();
+  stopped.signal('SIGTERM');
+  expect(await stopped.exit()).toEqual({ code: 0, signal: null });
+  expect(stopped.log().split('User requested shutdown')[1]).toMatch(/Raft region 0: .*follow/);
+  await writes.write(group.running[0]);
+  await group.restart(stopped);
+  await (await group.leader()).kill();
+  await writes.write(group.running[0]);
+  await Promise.all(group.running.map((node) => node.kill()));
+  await Promise.all(group.nodes.map((node) => group.restart(node)));
+  await writes.untilAt();
+});
+
+test('a node joins at a follower and moves to other ports; a dead node and the leader are forgotten', async () => {
+  const [first, second] = await group.start(2);
+  await takeOver(second);
+  const joined = await group.add();
+  await group.untilVoters(3);
+  await joined.kill();
+  const skeinOptions = { ...CALM, raft: 'yes', 'raft-port': await freePort() };
+  const moved = await group.restart(joined, { port: await freePort(), skeinOptions });
+  await group.until('the new address', async () => String(await ask(first, 'CLUSTER', 'NODES')).includes(`:${moved.port}@`));
+  const [firstId, secondId, movedId] = await Promise.all(group.nodes.map((node) => field(node, 'node_id')));
+  await first.kill();
+  await forget(moved, firstId);
+  await writes.write(moved);
+  await forget(second, secondId);
+  await group.untilVoters(1, [moved]);
+  await second.kill();
+  // it still takes itself for a member
+  await group.restart(first);
+  await writes.write(moved);
+  await writes.untilAt([moved]);
+  expect(JSON.stringify(await ask(moved, 'CLUSTER', 'FORGET', movedId))).toContain('the last voter');
+});
+
+test('the log is compacted, and nodes that lack it get the snapshot', async () => {
+  const [first, , late] = await group.start(3, { 'raft-snapshot-after': '16kb', 'raft-log-keep': 0 });
+  await late.kill();
+  await writes.write(first, 60, 2000);
+  const isCompacted = ({ folder }: ServerProcess) => !readdirSync(`${folder}/raft/region-0`).includes('log-000000000000001');
+  await group.until('the first segments are gone', () => group.running.every(isCompacted));
+  const nodes = await Promise.all([group.restart(late), group.add()]);
+  await group.untilVoters(4);
+  await writes.untilAt();
+  for (const node of nodes) expect(node.log()).toMatch(/installed .*snapshot/);
+  await nodes[0].kill();
+  await takeOver(await group.restart(nodes[0]));
+  await writes.untilAt();
+});
+
+test('a node with an emptied folder joins as a new one, and a last survivor is rescued', async () => {
+  const [first, second, third] = await group.start(3);
+  await writes.write(first);
+  const oldId = await field(third, 'node_id');
+  await third.kill();
+  rmSync(`${third.folder}/raft`, { recursive: true });
+  const renewed = await group.restart(third);
+  await group.untilVoters(4);
+  await forget(first, oldId);
+  await group.untilVoters(3);
+  await writes.untilAt();
+  await Promise.all(group.running.map((node) => node.kill()));
+  const [, groupId] = /of the group (\w+)/.exec(renewed.log())!;
+  const skeinOptions = { ...CALM, raft: 'yes', 'raft-port': await freePort(), 'raft-rescue': groupId };
+  const survivor = await group.restart(second, { skeinOptions });
+  await writes.write(survivor);
+  await group.add();
+  await group.untilVoters(2);
+  await survivor.kill();
+  await group.restart(survivor);
+  await writes.untilAt();
+  await group.untilVoters(2);
+});
+
+test('a leader with a stuck worker loses the lead', async () => {
+  await group.start(3);
+  const stuck = await group.leader();
+  (await stuck.connect()).send(frame(['DEBUG', 'SLEEP', 600]));
+  await writes.write(await group.leader(group.others(stuck)));
+  await group.until('its report', () => stuck.log().includes('lets other members lead'));
+});
+
+test('members speak TLS', async () => {
+  const options = { ...(await tlsOptions()), 'tls-cluster': 'yes' };
+  await group.add(options);
+  const second = await group.add({ ...options, 'tls-port': await freePort(), 'raft-join': `127.0.0.1:${options['tls-port']}` });
+  await group.untilVoters(2);
+  await writes.write(second, 3, 1_000_000);
+  await writes.untilAt();
+});

@@ -1,0 +1,35 @@
+/** A leader whose disk is full or fails. The disk is a real ext4, so this needs root. */
+import { rmSync, writeFileSync } from 'node:fs';
+import { expect, onTestFinished, test } from 'vitest';
+import { canMakeDisks, LoopDisk } from '../crash/loop-disk.ts';
+import { NotedWrites } from './noted-writes.ts';
+import { ask, RaftGroup, raftInfo } from './raft-group.ts';
+
+const MEGABYTES = 32;
+
+test.skipIf(!(await canMakeDisks()))('it hands over, and catches up when the disk works again', async () => {
+  const group = new RaftGroup();
+  const disk = new LoopDisk(MEGABYTES);
+  onTestFinished(() => group.removeAll().then(() => disk.remove()));
+  const writes = new NotedWrites(group);
+  const node = await group.add({}, { folder: disk.folder });
+  const others = await Promise.all([group.add(), group.add()]);
+  await group.untilVoters(3);
+
+  expect(() => writeFileSync(`${disk.folder}/filler`, Buffer.alloc(MEGABYTES << 20))).toThrow('ENOSPC');
+  await writes.write(node, 5, 500_000);
+  await group.leader(others);
+  expect(await raftInfo(node)).toMatchObject({ raft_disk: 'full' });
+  rmSync(`${disk.folder}/filler`);
+  await writes.untilAt();
+  await group.until('it leads again', async () => (await ask(node, 'CLUSTER', 'FAILOVER')) === 'OK');
+
+  disk.cutPower();
+  await writes.write(others[0]);
+  await group.leader(others);
+  await node.kill();
+  await disk.restore();
+  await others[0].kill();
+  await writes.write(await group.restart(node));
+  await writes.untilAt();
+});
