@@ -1,10 +1,10 @@
 /** CONFIG GET and CONFIG SET without their replies. Names, values and errors are byte strings. */
 
-import { FIXED_WITH_RAFT } from './settings-raft.ts';
 import type { Setting } from './setting.ts';
 import { missingFeatureOf, valueWords } from './setting.ts';
 import type { SettingValue } from './settings-codec.ts';
 import { Refusal } from './settings-codec.ts';
+import { FIXED_WITH_RAFT } from './settings-raft.ts';
 import type { SettingsStore } from './settings-store.ts';
 import type { SettingName } from './settings-table.ts';
 import { settingByName, settingNames } from './settings-table.ts';

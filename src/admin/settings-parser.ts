@@ -215,7 +215,9 @@ class Start {
   finish(configFile: string): LoadedSettings {
     if (this.#values.get('raft-join') !== '') this.#values.set('raft', 1);
     if (this.#values.get('raft') === 1 && this.#values.get('cluster-enabled') === 1)
-      throw new SettingsError('The settings raft and cluster-enabled exclude each other. For cluster clients, set raft-redirect moved.');
+      throw new SettingsError(
+        'The settings raft and cluster-enabled exclude each other. For cluster clients, set raft-redirect moved.',
+      );
     for (const setting of SETTINGS) {
       const problem = missingFeatureOf(setting, this.#values.get(setting.name) as SettingValue);
       if (problem === null) continue;

@@ -17,7 +17,13 @@ export function raftFolder(dir: string): string {
 }
 
 /** They must keep their defaults on a member. */
-export const EXCLUDED_BY_RAFT = ['replicaof', 'cluster-ports', 'feed-backlog-size', 'cross-shard', 'min-replicas-to-write'] as const;
+export const EXCLUDED_BY_RAFT = [
+  'replicaof',
+  'cluster-ports',
+  'feed-backlog-size',
+  'cross-shard',
+  'min-replicas-to-write',
+] as const;
 /** CONFIG SET refuses them on a member. */
 export const FIXED_WITH_RAFT: readonly string[] = [...EXCLUDED_BY_RAFT, 'appendonly', 'tls-cluster'];
 
@@ -39,7 +45,12 @@ export const RAFT_SETTINGS = [
     ...AT_START,
     check: checkMember,
   }),
-  text('raft-rescue', '', 'The id of a group that has lost its majority for good. This member makes a new group with its data.', AT_START),
+  text(
+    'raft-rescue',
+    '',
+    'The id of a group that has lost its majority for good. This member makes a new group with its data.',
+    AT_START,
+  ),
   integer('raft-port', 0, 0, 65535, 'TCP port for the other members. 0 = port + 10000.', AT_START),
   integer(
     'raft-regions',

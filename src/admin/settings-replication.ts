@@ -163,7 +163,14 @@ export const REPLICATION_SETTINGS = [
     ANNOUNCED,
   ),
   integer('cluster-announce-tls-port', 0, 0, 65535, 'As cluster-announce-port, for tls-port.', ANNOUNCED),
-  integer('cluster-announce-bus-port', 0, 0, 65535, 'The port by which other members reach raft-port. 0 = the real port.', ANNOUNCED),
+  integer(
+    'cluster-announce-bus-port',
+    0,
+    0,
+    65535,
+    'The port by which other members reach raft-port. 0 = the real port.',
+    ANNOUNCED,
+  ),
   choice(
     'cluster-preferred-endpoint-type',
     ['ip', 'hostname', 'unknown-endpoint'],

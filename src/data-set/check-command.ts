@@ -1,15 +1,16 @@
 /** `skein check <file …>`: verifies files of a data set, and cuts off a torn end on request. */
-import { raftFolder } from '../admin/settings-raft.ts';
-import { checkNodeFolder } from '../raft/store/folder-check.ts';
-import { IDENTITY_FILE } from '../raft/store/node-identity.ts';
+
 import { readSync } from 'node:fs';
 import { totalmem } from 'node:os';
 import { join, resolve } from 'node:path';
+import { raftFolder } from '../admin/settings-raft.ts';
 import { DamagedRdbError } from '../datatypes/rdb-reader.ts';
 import { OPEN, realDirectory, systemFiles } from '../env/files.ts';
 import { RdbValueReader, READ } from '../keyspace/rdb-value-reader.ts';
 import { type CheckedFile, checkFile, type RecordValidators } from '../persistence/file-check.ts';
 import type { ValueValidator } from '../persistence/rdb-survey.ts';
+import { checkNodeFolder } from '../raft/store/folder-check.ts';
+import { IDENTITY_FILE } from '../raft/store/node-identity.ts';
 import { ShardAccess } from '../shard/shard-access.ts';
 import { arenaRoom, createSharedMemory } from '../shard/shared-memory.ts';
 import { loadableCommand } from './redis-records.ts';
@@ -54,7 +55,8 @@ export function runCheck(args: readonly string[]): number {
         process.stdout.write(`${path}: this folder has no manifest and no RDB file\n`);
         allValid = false;
       }
-      for (const file of files) for (const checked of check(file, validators)) allValid = report(checked, options) && allValid;
+      for (const file of files)
+        for (const checked of check(file, validators)) allValid = report(checked, options) && allValid;
     } catch (error) {
       if (!(error instanceof Error && 'syscall' in error)) throw error;
       process.stdout.write(`${path}: ${error.message}\n`);

@@ -1,6 +1,5 @@
 /** The main thread: creates the shared memory, starts the other threads, loads the data, and gives connections to the workers. */
 
-import type { RaftNode } from './raft/node/raft-node.ts';
 import { unlinkSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { Counters } from '../../native-free-shm/counters.ts';
@@ -53,6 +52,7 @@ import { runPeriodically } from './periodic-tasks.ts';
 import { ShardBalancer } from './pool/shard-balancer.ts';
 import { WorkerPool } from './pool/worker-pool.ts';
 import { createProcessMemory, type ProcessMemory } from './process-memory.ts';
+import type { RaftNode } from './raft/node/raft-node.ts';
 import { resumeHistory, saveHistory } from './replica/history-restart.ts';
 import { ReplicaRole } from './replica/replica-role.ts';
 import { Rest } from './rest.ts';
@@ -131,7 +131,15 @@ export class Acceptor {
     const shards = startup.step(CANNOT_LOAD, () => dataDirectory.open(wanted || availableParallelism(), wanted !== 0));
     this.firstWorkers = workerLinks;
     const memory = (this.memory = startup.step('The shared memory cannot be reserved', () =>
-      createProcessMemory(settings, settingsMemory, workerLinks.length, shards, this.startedMs, host.mostShardBytes, raft?.identity.group.hashKey),
+      createProcessMemory(
+        settings,
+        settingsMemory,
+        workerLinks.length,
+        shards,
+        this.startedMs,
+        host.mostShardBytes,
+        raft?.identity.group.hashKey,
+      ),
     ));
     const { shared, journal } = memory;
     const workers = shared.mostWorkers;

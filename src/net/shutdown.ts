@@ -11,7 +11,6 @@
  * Invariant 2: the acceptor's event loop runs during a shutdown, so signals and deaths of threads are noticed.
  */
 
-import type { RaftNode } from './raft/node/raft-node.ts';
 import { rmSync } from 'node:fs';
 import type { Log } from '../admin/log.ts';
 import { SHUTDOWN_WORDS } from '../admin/settings-process.ts';
@@ -30,6 +29,7 @@ import { crashReport } from '../threads/crash-report.ts';
 import { stackOf } from '../threads/source-places.ts';
 import type { Supervisor } from '../threads/supervisor.ts';
 import type { ShutdownWait } from './master/shutdown-wait.ts';
+import type { RaftNode } from './raft/node/raft-node.ts';
 import type { ServiceManager } from './service-manager.ts';
 
 const REFUSED = '-ERR Errors trying to SHUTDOWN. Check logs.\r\n';

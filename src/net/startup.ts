@@ -1,8 +1,9 @@
 /** The process before it serves: log, working directory, pid file, and the end of a start that fails. */
-import { raftFolder } from '../admin/settings-raft.ts';
+
 import { existsSync, writeFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { Log } from '../admin/log.ts';
+import { raftFolder } from '../admin/settings-raft.ts';
 import type { SettingsStore } from '../admin/settings-store.ts';
 import { enumWord } from '../admin/settings-table.ts';
 import { REDIS_VERSION, SKEIN_VERSION } from '../admin/version.ts';

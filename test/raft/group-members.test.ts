@@ -22,7 +22,9 @@ const takeOver = (node: ServerProcess) =>
   group.until('CLUSTER FAILOVER', async () => (await ask(node, 'CLUSTER', 'FAILOVER')) === 'OK');
 
 async function forget(at: ServerProcess, id: string): Promise<void> {
-  await group.until('CLUSTER FORGET', async () => /OK|Unknown node/.test(JSON.stringify(await ask(at, 'CLUSTER', 'FORGET', id))));
+  await group.until('CLUSTER FORGET', async () =>
+    /OK|Unknown node/.test(JSON.stringify(await ask(at, 'CLUSTER', 'FORGET', id))),
+  );
 }
 
 test('three nodes keep all writes over a hand-over, a shutdown, a killed leader and a restart of all', async () => {
@@ -51,7 +53,9 @@ test('a node joins at a follower and moves to other ports; a dead node and the l
   await joined.kill();
   const skeinOptions = { ...CALM, raft: 'yes', 'raft-port': await freePort() };
   const moved = await group.restart(joined, { port: await freePort(), skeinOptions });
-  await group.until('the new address', async () => String(await ask(first, 'CLUSTER', 'NODES')).includes(`:${moved.port}@`));
+  await group.until('the new address', async () =>
+    String(await ask(first, 'CLUSTER', 'NODES')).includes(`:${moved.port}@`),
+  );
   const [firstId, secondId, movedId] = await Promise.all(group.nodes.map((node) => field(node, 'node_id')));
   await first.kill();
   await forget(moved, firstId);
@@ -70,7 +74,8 @@ test('the log is compacted, and nodes that lack it get the snapshot', async () =
   const [first, , late] = await group.start(3, { 'raft-snapshot-after': '16kb', 'raft-log-keep': 0 });
   await late.kill();
   await writes.write(first, 60, 2000);
-  const isCompacted = ({ folder }: ServerProcess) => !readdirSync(`${folder}/raft/region-0`).includes('log-000000000000001');
+  const isCompacted = ({ folder }: ServerProcess) =>
+    !readdirSync(`${folder}/raft/region-0`).includes('log-000000000000001');
   await group.until('the first segments are gone', () => group.running.every(isCompacted));
   const nodes = await Promise.all([group.restart(late), group.add()]);
   await group.untilVoters(4);
@@ -116,7 +121,11 @@ test('a leader with a stuck worker loses the lead', async () => {
 test('members speak TLS', async () => {
   const options = { ...(await tlsOptions()), 'tls-cluster': 'yes' };
   await group.add(options);
-  const second = await group.add({ ...options, 'tls-port': await freePort(), 'raft-join': `127.0.0.1:${options['tls-port']}` });
+  const second = await group.add({
+    ...options,
+    'tls-port': await freePort(),
+    'raft-join': `127.0.0.1:${options['tls-port']}`,
+  });
   await group.untilVoters(2);
   await writes.write(second, 3, 1_000_000);
   await writes.untilAt();

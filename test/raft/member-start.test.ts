@@ -93,12 +93,19 @@ test('a folder of format 1 loads; skein check and the start find damage in it', 
   const check = () => run(SKEIN.program, [...SKEIN.args, 'check', folder]);
   expect(await check()).toMatchObject({ code: 0, stdout: expect.stringMatching(/region-1\/snapshot-/) });
   const node = await group.add(PATIENT, { folder });
-  const reads = [['GET', 'a'], ['LRANGE', 'b', 0, -1], ['SELECT', 3], ['HGET', 'c', 'field']];
+  const reads = [
+    ['GET', 'a'],
+    ['LRANGE', 'b', 0, -1],
+    ['SELECT', 3],
+    ['HGET', 'c', 'field'],
+  ];
   expect(await (await node.connect()).pipeline(reads)).toEqual(['snapshot, log', ['snapshot', 'log'], 'OK', 'log']);
   node.signal('SIGTERM');
   await node.exit();
   const region = `${folder}/raft/region-0`;
-  const path = `${region}/${readdirSync(region).sort().findLast((name) => name.startsWith('log-'))}`;
+  const path = `${region}/${readdirSync(region)
+    .sort()
+    .findLast((name) => name.startsWith('log-'))}`;
   writeFileSync(path, readFileSync(path).fill(255, 8, 12));
   expect(await check()).toMatchObject({ code: 1, stdout: expect.stringContaining('NOT VALID: at byte 0') });
   expect(await refusal({ raft: 'yes' }, { folder })).toContain(`${path} is damaged at byte 0`);

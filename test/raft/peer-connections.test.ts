@@ -46,7 +46,18 @@ async function startLink() {
 
 function appendOf(previousIndex: number, ...bodies: Buffer[]): Append {
   const rounds = bodies.map((bytes, i) => ({ index: previousIndex + 1 + i, term: 1, kind: 'data' as const, bytes }));
-  return { kind: 'append', from: 1, to: 2, term: 1, previousIndex, previousTerm: 1, rounds, committed: 0, number: 1, stamp: 0 };
+  return {
+    kind: 'append',
+    from: 1,
+    to: 2,
+    term: 1,
+    previousIndex,
+    previousTerm: 1,
+    rounds,
+    committed: 0,
+    number: 1,
+    stamp: 0,
+  };
 }
 
 test('a caller needs the group, its secret and the right node', async () => {
@@ -68,8 +79,13 @@ test('a callee cannot answer with the proof of the caller', async () => {
 
 test('strangers are disconnected, and keep no member out', async () => {
   const { accepted, callee } = await startCallee();
-  const connect = () => net.connect(callee.raftPort, callee.host).on('error', () => {}).resume();
-  const framed = (type: number, text: string) => Buffer.concat([Buffer.of(text.length, 0, 0, 0, type), Buffer.from(text)]);
+  const connect = () =>
+    net
+      .connect(callee.raftPort, callee.host)
+      .on('error', () => {})
+      .resume();
+  const framed = (type: number, text: string) =>
+    Buffer.concat([Buffer.of(text.length, 0, 0, 0, type), Buffer.from(text)]);
   const texts = ['null', '{', '[]', '{"problem":{"toString":1}}'].map((text) => framed(FRAME.json, text));
   for (const bytes of ['GET / HTTP/1.1\r\n\r\n', Buffer.alloc(1 << 20), framed(FRAME.long, 'zzzzzz'), ...texts]) {
     const socket = connect();
@@ -85,7 +101,8 @@ test('strangers are disconnected, and keep no member out', async () => {
 test('rounds keep their order, and a heartbeat overtakes a long one without naming it', async () => {
   const { link, received } = await startLink();
   const long = randomBytes(9_000_001);
-  for (const message of [appendOf(1, Buffer.from('a'), long), appendOf(3, Buffer.from('b')), appendOf(4)]) link.send(0, message);
+  for (const message of [appendOf(1, Buffer.from('a'), long), appendOf(3, Buffer.from('b')), appendOf(4)])
+    link.send(0, message);
   await waitUntil('three messages', () => received.length === 3);
   link.send(0, appendOf(4));
   await waitUntil('the next heartbeat', () => received.length === 4);
@@ -118,7 +135,11 @@ test.each<[string, (link: PeerLink) => void]>([
 test('a link that falls silent is replaced', async () => {
   const { accepted, callee } = await startCallee();
   const lines: string[] = [];
-  const links = new PeerLinks(portOf(1, { ...GROUP, electionMs: 100 }), () => {}, (line) => lines.push(line));
+  const links = new PeerLinks(
+    portOf(1, { ...GROUP, electionMs: 100 }),
+    () => {},
+    (line) => lines.push(line),
+  );
   const isLinked = () => {
     links.dialMissing();
     return links.isLinked(2);

@@ -12,7 +12,11 @@ function valid(path: string, line: string): CheckedFile {
 }
 
 /** The folder has an identity. Ends at the first damage. A torn end of a log is valid: no node has acknowledged it. */
-export function* checkNodeFolder(files: Files, folder: string, checkRdb: (path: string) => CheckedFile[]): Generator<CheckedFile> {
+export function* checkNodeFolder(
+  files: Files,
+  folder: string,
+  checkRdb: (path: string) => CheckedFile[],
+): Generator<CheckedFile> {
   try {
     const { node, group, salt } = readIdentity(files, folder)!;
     yield valid(`${folder}/${IDENTITY_FILE}`, `Raft node ${node} of the group ${group.id}, ${group.shards} shards`);

@@ -1,10 +1,11 @@
 /** The folder of a node, and the file that says who the node is. The file is written as the last step of the first start. */
-import { random32, randomHex } from '../../env/random.ts';
-import { damage } from './store-disk.ts';
+
 import { type Files, replaceFile } from '../../env/files.ts';
+import { random32, randomHex } from '../../env/random.ts';
 import { UnknownDataError } from '../../persistence/damage.ts';
 import type { NodeId } from '../core/raft-types.ts';
 import { checkedJson, readCheckedJson } from './checked-json.ts';
+import { damage } from './store-disk.ts';
 
 export const IDENTITY_FILE = 'identity';
 /** Of all files in the folder. */
@@ -44,7 +45,8 @@ export function readIdentity(files: Files, folder: string): NodeIdentity | null 
   const stored = readCheckedJson<NodeIdentity & { format: number }>(files, path);
   if (stored === null) return null;
   const { format, ...identity } = stored;
-  if (format !== FORMAT) throw new UnknownDataError(path, 0, `it has format ${format}`, 'Use a newer version of Skein.');
+  if (format !== FORMAT)
+    throw new UnknownDataError(path, 0, `it has format ${format}`, 'Use a newer version of Skein.');
   return identity;
 }
 

@@ -55,7 +55,13 @@ export function sealHeader(index: number, salt: number): Buffer {
 }
 
 /** Null: no header with an index from `least` to `most` begins at `at`. */
-export function decodeHeader(bytes: Buffer, at: number, least: number, most: number, salt: number): RecordHeader | null {
+export function decodeHeader(
+  bytes: Buffer,
+  at: number,
+  least: number,
+  most: number,
+  salt: number,
+): RecordHeader | null {
   if (at + HEADER_BYTES > bytes.length) return null;
   const index = bytes.readUIntLE(at + AT.index, 6);
   if (index < least || index > most) return null;
@@ -74,7 +80,8 @@ export function decodeHeader(bytes: Buffer, at: number, least: number, most: num
 /** Null: the round `index` is not at `at`, or not intact. Its bytes are a part of `bytes`. */
 export function decodeRound(bytes: Buffer, at: number, index: number, salt: number): Round | null {
   const header = decodeHeader(bytes, at, index, index, salt);
-  if (header === null || header.kind >= ROUND_KINDS.length || at + recordBytes(header.length) > bytes.length) return null;
+  if (header === null || header.kind >= ROUND_KINDS.length || at + recordBytes(header.length) > bytes.length)
+    return null;
   const body = bytes.subarray(at + HEADER_BYTES, at + HEADER_BYTES + header.length);
   if (bodySumOf(body) !== header.bodySum) return null;
   return { index, term: header.term, kind: ROUND_KINDS[header.kind], bytes: body };

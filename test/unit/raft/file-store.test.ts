@@ -30,7 +30,14 @@ test('the files have the bytes of format 1', () => {
   store.saveVote({ term: 3, votedFor: 7 });
   adopt(files, store, 1, 2);
   store.close();
-  const group = { id: 'ab', secret: 'cd', shards: 2, databases: 16, hashKey: [1, -2] as [number, number], electionMs: 600 };
+  const group = {
+    id: 'ab',
+    secret: 'cd',
+    shards: 2,
+    databases: 16,
+    hashKey: [1, -2] as [number, number],
+    electionMs: 600,
+  };
   writeIdentity(files, FOLDER, { group, node: 7, salt: SALT });
   const hex = (path: string, start: number, end: number) => readWhole(files, path).toString('hex', start, end);
   expect({
@@ -48,7 +55,11 @@ describe('damage', () => {
   test('any changed byte of a sealed log stops the start', () => {
     const { files, store } = storeWith(7);
     store.close();
-    for (const [first, place] of [[1, 4], [6, 0], [6, 1]]) {
+    for (const [first, place] of [
+      [1, 4],
+      [6, 0],
+      [6, 1],
+    ]) {
       for (let at = place * RECORD_BYTES; at < place * RECORD_BYTES + 42; at++) {
         flip(files, segment(first), at);
         expect(() => openStore(files)).toThrow(`at byte ${place * RECORD_BYTES}: round ${first + place} was stored`);

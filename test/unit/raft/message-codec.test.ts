@@ -23,14 +23,20 @@ test('messages have the bytes of version 1, and come back from them', () => {
 });
 
 test('changed or missing bytes give a well-formed message, or BadMessageError', () => {
-  const property = fc.property(fc.constantFrom(...SAMPLES), fc.nat(), fc.nat(255), fc.nat(200), (sample, at, byte, end) => {
-    const bytes = encode(sample).subarray(0, end);
-    bytes[at % bytes.length] = byte;
-    try {
-      return encode(decodeMessage(bytes)).length === bytes.length;
-    } catch (error) {
-      return error instanceof BadMessageError;
-    }
-  });
+  const property = fc.property(
+    fc.constantFrom(...SAMPLES),
+    fc.nat(),
+    fc.nat(255),
+    fc.nat(200),
+    (sample, at, byte, end) => {
+      const bytes = encode(sample).subarray(0, end);
+      bytes[at % bytes.length] = byte;
+      try {
+        return encode(decodeMessage(bytes)).length === bytes.length;
+      } catch (error) {
+        return error instanceof BadMessageError;
+      }
+    },
+  );
   fc.assert(property, { numRuns: 2000 });
 });

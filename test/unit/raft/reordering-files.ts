@@ -51,7 +51,8 @@ export class ReorderingFiles implements Files {
 
   losePower(survives: () => boolean, entry: File | Folder = this.root): void {
     entry.losePower(survives);
-    if (entry instanceof Folder) for (const child of Object.values(entry.value)) if (child) this.losePower(survives, child);
+    if (entry instanceof Folder)
+      for (const child of Object.values(entry.value)) if (child) this.losePower(survives, child);
   }
 
   private count(): void {

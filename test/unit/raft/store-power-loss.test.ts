@@ -59,7 +59,9 @@ class Run {
     const least = Math.max(this.committed, state.snapshot);
     const index = least + this.below(store.lastIndex - least + 1);
     const upToIndex = state.rounds.slice(0, index - state.snapshot);
-    const added = Array.from({ length: 1 + this.below(4) }, (_, i) => dataRound(store.lastIndex + 1 + i, term, this.below(3) * 21));
+    const added = Array.from({ length: 1 + this.below(4) }, (_, i) =>
+      dataRound(store.lastIndex + 1 + i, term, this.below(3) * 21),
+    );
     const installed = index + 1 + this.below(3);
     const appends: Step = [{ ...state, rounds: [...state.rounds, ...added] }, () => append(store, ...added)];
     const steps: Step[] = [
@@ -74,7 +76,10 @@ class Run {
     ];
     const rest = state.rounds.slice(upToIndex.length);
     if (upToIndex.length > 0)
-      steps.push([{ ...state, snapshot: index, rounds: rest }, () => adopt(files, store, index, upToIndex.at(-1)!.term)]);
+      steps.push([
+        { ...state, snapshot: index, rounds: rest },
+        () => adopt(files, store, index, upToIndex.at(-1)!.term),
+      ]);
     return steps[this.below(steps.length)];
   }
 

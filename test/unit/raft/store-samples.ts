@@ -32,7 +32,8 @@ export function append(store: FileStore, ...rounds: Round[]): void {
 
 export function roundsOf(store: FileStore, first = store.firstIndex): Round[] {
   const rounds: Round[] = [];
-  while (first + rounds.length <= store.lastIndex) rounds.push(...store.read(first + rounds.length, store.lastIndex, 100));
+  while (first + rounds.length <= store.lastIndex)
+    rounds.push(...store.read(first + rounds.length, store.lastIndex, 100));
   return rounds;
 }
 

@@ -70,7 +70,9 @@ async function askMember(settings: SettingsStore, transport: Transport): Promise
       if (line.startsWith('-')) throw new RaftStartError(`it answers "${line.slice(1)}". ${adviceFor(line)}`);
       if (!line.startsWith('{')) continue;
       const invitation = JSON.parse(line) as Invitation;
-      const leader = invitation.mayLackAddress ? { ...invitation.leader, host: socket.remoteAddress! } : invitation.leader;
+      const leader = invitation.mayLackAddress
+        ? { ...invitation.leader, host: socket.remoteAddress! }
+        : invitation.leader;
       return { ...invitation, leader, seen: socket.localAddress! };
     }
     throw new Error('the connection was closed. Is that the port for clients, and does tls-cluster fit it?');

@@ -50,7 +50,11 @@ export class GroupRequests {
     if (leader === undefined) return `-CLUSTERDOWN ${NO_LEADER}\r\n`;
     const isAlone = this.first.status.members.nodes.length === 1 && leader.id === this.thread.id;
     const mayLackAddress = isAlone && this.thread.settings.text('cluster-announce-ip') === '';
-    const json = JSON.stringify({ group: this.thread.data.identity.group, leader, mayLackAddress } satisfies Invitation);
+    const json = JSON.stringify({
+      group: this.thread.data.identity.group,
+      leader,
+      mayLackAddress,
+    } satisfies Invitation);
     return `$${json.length}\r\n${json}\r\n`;
   }
 
@@ -95,12 +99,16 @@ export class GroupRequests {
     const { regions } = this.thread;
     regions.wake();
     await pause(POLL_MS);
-    await this.until(() => regions.all.every(({ status }) => !status.serves || status.committed === status.lastIndex), 1);
+    await this.until(
+      () => regions.all.every(({ status }) => !status.serves || status.committed === status.lastIndex),
+      1,
+    );
   }
 
   private async askLeader(call: LeaderCall): Promise<void> {
     const { network, id } = this.thread;
-    const isUsable = (leader?: Member) => leader !== undefined && (leader.id === id || network.links.isLinked(leader.id));
+    const isUsable = (leader?: Member) =>
+      leader !== undefined && (leader.id === id || network.links.isLinked(leader.id));
     if (!(await this.until(() => isUsable(this.leader)))) throw new Error(NO_LEADER);
     const leader = this.leader!;
     return leader.id === id ? this.carryOut(call) : callLeader(network.port, leader, call);
@@ -121,7 +129,8 @@ export class GroupRequests {
     const { nodes } = first.status.members;
     if (nodes.some(({ id }) => id === node)) throw new Error(`there is a node ${node} already`);
     // the founder learns here by which address others reach it
-    if (nodes.length === 1) await finished((done) => first.addMember(thread.id, ownAddress(thread.settings, seen), done));
+    if (nodes.length === 1)
+      await finished((done) => first.addMember(thread.id, ownAddress(thread.settings, seen), done));
     const earlierAttempts = nodes.filter((other) => !other.isVoter && isSameAddress(other, address));
     for (const { id } of earlierAttempts) await finished((done) => first.removeMember(id, done));
   }

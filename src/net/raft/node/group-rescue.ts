@@ -24,7 +24,8 @@ export async function rescueIfWanted(
     writeIdentity(systemFiles, folder, identity);
   }
   const { rescue, group } = identity;
-  if (from !== '' && from !== rescue?.from) throw new RaftStartError(`raft-rescue names another group than ${group.id}`);
+  if (from !== '' && from !== rescue?.from)
+    throw new RaftStartError(`raft-rescue names another group than ${group.id}`);
   if (rescue === undefined || rescue.isDone) return identity;
   await dropOtherMembers(folder, identity, settings);
   const rescued = { ...identity, rescue: { ...rescue, isDone: true } };

@@ -70,7 +70,8 @@ export class NodeNetwork {
   /** A stuck leader cannot hand over, because that needs the latches. So it falls silent, and the others elect a new one. */
   private send(region: number, message: Message): void {
     const { kind } = message;
-    const isHeldBack = kind === 'append' ? this.thread.isStuck : (kind === 'vote' || kind === 'transfer') && this.mustNotLead;
+    const isHeldBack =
+      kind === 'append' ? this.thread.isStuck : (kind === 'vote' || kind === 'transfer') && this.mustNotLead;
     if (!isHeldBack) this.links.send(region, message);
   }
 

@@ -22,7 +22,10 @@ export function listenOptions(settings: SettingsStore, port: number): ListenOpti
 
 /** `seen`: the address of this node on a connection with a member. It counts unless the settings say otherwise. */
 export function ownAddress(settings: SettingsStore, seen = '127.0.0.1'): NodeAddress {
-  const bound = settings.text('bind').split(' ').map((address) => address.replace(/^-/, ''));
+  const bound = settings
+    .text('bind')
+    .split(' ')
+    .map((address) => address.replace(/^-/, ''));
   const listensThere = bound.some((address) => address === seen || ANY_ADDRESS.includes(address));
   const portSetting = clientPortSetting(settings);
   return {

@@ -1,6 +1,7 @@
 /** Raft as the acceptor sees it: starts the Raft thread, passes requests to it, and stops it. */
-import { systemFiles } from '../../../env/files.ts';
+
 import { Worker } from 'node:worker_threads';
+import { systemFiles } from '../../../env/files.ts';
 import { pause } from '../../../env/pauses.ts';
 import type { NodeIdentity } from '../../../raft/store/node-identity.ts';
 import { threadUrl } from '../../../threads/module-url.ts';

@@ -1,7 +1,5 @@
 /** What a member must know before the shared memory is created: who it is, and the facts of its group. */
-import { rescueIfWanted } from './group-rescue.ts';
-import { prepareNewFolder } from '../../../raft/store/file-store.ts';
-import { transportOf } from '../peers/peer-transport.ts';
+
 import { chmodSync } from 'node:fs';
 import { resolve } from 'node:path';
 import type { LoadedSettings } from '../../../admin/settings-parser.ts';
@@ -15,22 +13,29 @@ import type { Host } from '../../../env/host.ts';
 import { random32 } from '../../../env/random.ts';
 import { TOP_MANIFEST } from '../../../persistence/data-set.ts';
 import { findRedisJournal } from '../../../persistence/redis-files.ts';
+import { prepareNewFolder } from '../../../raft/store/file-store.ts';
 import {
   type GroupFacts,
   type NodeIdentity,
-  newGroupKeys, newNodeId,
+  newGroupKeys,
+  newNodeId,
   readIdentity,
   writeIdentity,
 } from '../../../raft/store/node-identity.ts';
 import { listenTcp } from '../../listener.ts';
 import { Startup } from '../../startup.ts';
 import { TlsSettingsError } from '../../tls-material.ts';
+import { transportOf } from '../peers/peer-transport.ts';
 import { joinGroup, RaftStartError } from './group-join.ts';
+import { rescueIfWanted } from './group-rescue.ts';
 import { clientPortSetting, listenOptions, raftPort } from './own-address.ts';
 import { RaftNode } from './raft-node.ts';
 
 /** Returns the node, and the settings with what its group has fixed. Ends the server if it cannot be a member. */
-export async function prepareRaft(given: LoadedSettings, host: Host): Promise<{ loaded: LoadedSettings; raft: RaftNode }> {
+export async function prepareRaft(
+  given: LoadedSettings,
+  host: Host,
+): Promise<{ loaded: LoadedSettings; raft: RaftNode }> {
   const settings = new SettingsStore(SettingsStore.create(given.values));
   const startup = new Startup(settings, host);
   const startedIn = process.cwd();
@@ -86,7 +91,11 @@ function conflictOf(settings: SettingsStore): string | null {
 
 async function probePort(settings: SettingsStore, name: string, port: number): Promise<void> {
   try {
-    for (const server of await listenTcp(listenOptions(settings, port), (socket) => socket.destroy(), () => {}))
+    for (const server of await listenTcp(
+      listenOptions(settings, port),
+      (socket) => socket.destroy(),
+      () => {},
+    ))
       server.close();
   } catch (error) {
     const { message } = error as Error;
@@ -109,7 +118,7 @@ function refuseOldData(settings: SettingsStore): void {
 function newIdentity(settings: SettingsStore): NodeIdentity {
   const group: GroupFacts = {
     ...newGroupKeys(),
-hashKey: [random32() | 0, random32() | 0],
+    hashKey: [random32() | 0, random32() | 0],
     ...{ shards: settings.number('shards'), databases: settings.number('databases') },
     electionMs: settings.number('raft-election-timeout'),
   };
@@ -117,7 +126,11 @@ hashKey: [random32() | 0, random32() | 0],
 }
 
 function fixedSettings({ shards, databases, electionMs }: GroupFacts) {
-  return [['shards', shards], ['databases', databases], ['raft-election-timeout', electionMs]] as const;
+  return [
+    ['shards', shards],
+    ['databases', databases],
+    ['raft-election-timeout', electionMs],
+  ] as const;
 }
 
 /** Settings that are left at their defaults follow the group. Others must agree with it. */

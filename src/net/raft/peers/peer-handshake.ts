@@ -30,7 +30,9 @@ export interface Hello {
 }
 
 function proofOf({ group }: Credentials, side: 'caller' | 'callee', hello: Hello, nonce: string): string {
-  return createHmac('sha256', group.secret).update(JSON.stringify([side, hello, nonce])).digest('hex');
+  return createHmac('sha256', group.secret)
+    .update(JSON.stringify([side, hello, nonce]))
+    .digest('hex');
 }
 
 async function expectProof(frames: FrameSocket, wanted: string): Promise<void> {

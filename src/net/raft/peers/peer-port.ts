@@ -48,17 +48,17 @@ export class PeerPort {
     if (strangers.size >= MOST_STRANGERS && strangers.delete(oldest)) oldest.destroy();
     strangers.add(socket);
     socket.on('error', () => {}).on('close', () => strangers.delete(socket));
-      const frames = new FrameSocket(this.transport.accept(socket), LONG_PATIENCE_MS, MOST_STRANGER_BYTES);
-      answerGreeting(frames, this.own).then(
-        (hello) => {
-          strangers.delete(socket);
-          frames.trust(this.patienceMs(hello.purpose));
-          use(frames, hello);
-        },
-        (error: Error) => {
-          frames.sendJson({ problem: error.message.slice(0, 200) });
-          frames.close();
-        },
-      );
+    const frames = new FrameSocket(this.transport.accept(socket), LONG_PATIENCE_MS, MOST_STRANGER_BYTES);
+    answerGreeting(frames, this.own).then(
+      (hello) => {
+        strangers.delete(socket);
+        frames.trust(this.patienceMs(hello.purpose));
+        use(frames, hello);
+      },
+      (error: Error) => {
+        frames.sendJson({ problem: error.message.slice(0, 200) });
+        frames.close();
+      },
+    );
   }
 }

@@ -61,7 +61,8 @@ export async function receiveSnapshotFile(frames: FrameSocket, bytes: number, pa
       if (pieces % SYNC_EVERY_PIECES === 0) await file.datasync();
       frames.sendJson({ written: (written += piece.length) });
     }
-    if ((await frames.nextJson<{ sum: number }>()).sum !== sum) throw new Error('the checksum of the snapshot is wrong');
+    if ((await frames.nextJson<{ sum: number }>()).sum !== sum)
+      throw new Error('the checksum of the snapshot is wrong');
     await file.datasync();
   } finally {
     await file.close();
