@@ -12,7 +12,8 @@ export function foundGroup(
   done: Done,
 ): void {
   const members = { nodes: [{ id, host, port, raftPort, isVoter: true }] };
-  if (snapshotPath === null) return store.append([{ index: 1, term: 1, kind: 'members', bytes: encodeMembers(members) }], done);
+  if (snapshotPath === null)
+    return store.append([{ index: 1, term: 1, kind: 'members', bytes: encodeMembers(members) }], done);
   try {
     store.adoptSnapshot(snapshotPath, { index: 1, term: 1, members, shards: { first: 0, end: shardCount } });
     store.resetLog(1);

@@ -129,7 +129,8 @@ export class RaftLog {
   private extend({ index, term, kind, bytes }: Round): void {
     if (index !== this.lastIndex + 1) throw new Error(`Round ${index} cannot follow round ${this.lastIndex}`);
     if (term !== this.lastTerm) this.terms.push({ index, term });
-    if (kind === 'members' && index > this.membersIndex) this.memberships.push({ index, members: decodeMembers(bytes) });
+    if (kind === 'members' && index > this.membersIndex)
+      this.memberships.push({ index, members: decodeMembers(bytes) });
     this.lastIndex = index;
   }
 }

@@ -41,7 +41,8 @@ export class LeaderTasks {
   }
 
   add(id: NodeId, { host, port, raftPort }: NodeAddress, done: Done): void {
-    const change = (members: Members) => withMember(members, { id, host, port, raftPort, isVoter: isVoter(members, id) });
+    const change = (members: Members) =>
+      withMember(members, { id, host, port, raftPort, isVoter: isVoter(members, id) });
     this.enqueue((leadership) => this.changeMembers(leadership, change), done);
   }
 
@@ -152,5 +153,6 @@ export class LeaderTasks {
     this.driver.wanted = 'following';
     yield () => this.leads(leadership) && this.driver.isIdleFollower;
     leadership.propose('split', encodeSplit(this.region.nextChild));
+    return undefined;
   }
 }
