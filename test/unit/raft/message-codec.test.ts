@@ -19,7 +19,16 @@ const encode = (message: Message) => Buffer.concat(encodeMessage(9, message));
 test('messages have the bytes of version 1, and come back from them', () => {
   expect(SAMPLES.map(encode).map(decodeMessage)).toEqual(SAMPLES);
   expect(regionOfMessage(encode(SAMPLES[0]))).toBe(9);
-  expect(SAMPLES.map((message) => encode(message).toString('base64'))).toMatchInlineSnapshot();
+  expect(SAMPLES.map((message) => encode(message).toString('base64'))).toMatchInlineSnapshot(`
+    [
+      "AAkAAAAAAADwPwAAAAAAAABAAAAAAAAACEAAAAAAAADwPwAAAAAAAAAA////////P0MAAAAAAAAAQA==",
+      "AQkAAAAAAADwPwAAAAAAAABAAAAAAAAACEAAAAAAAAAAAAAAAAAAAPA/",
+      "AgkAAAAAAADwPwAAAAAAAABAAAAAAAAACEAAAAAAAAAQQAAAAAAAAABAAAAAAAAA8D8AAAAAAAAcQAAAAAAAACBAAAIAAAAAAAMAAAAAADUvMgMDAAAAAAAAAAAAAAA=",
+      "AwkAAAAAAADwPwAAAAAAAABAAAAAAAAACEAAAAAAAAAQQAAAAAAAABRAAAAAAAAAGEAAAAAAAAAcQA==",
+      "BAkAAAAAAADwPwAAAAAAAABAAAAAAAAACEA=",
+      "BQkAAAAAAADwPwAAAAAAAABAAAAAAAAACEA=",
+    ]
+  `);
 });
 
 test('changed or missing bytes give a well-formed message, or BadMessageError', () => {
