@@ -1,5 +1,14 @@
 /** INFO raft, and INFO replication of a member. */
-import { dataAgeMs, followersOf, isReachable, leaderOf, leadsAny, membersOf, openRegions, ownId } from '../raft/group-view.ts';
+import {
+  dataAgeMs,
+  followersOf,
+  isReachable,
+  leaderOf,
+  leadsAny,
+  membersOf,
+  openRegions,
+  ownId,
+} from '../raft/group-view.ts';
 import { MODE, type RaftWords, type RegionWords, STATUS } from '../raft/raft-memory.ts';
 import type { InfoFields } from './info-fields.ts';
 import type { InfoSource } from './info-source.ts';
@@ -40,6 +49,7 @@ export function raftSection({ raft, steadyMs, counters }: InfoSource, fields: In
   fields.add('raft_enabled', raft === null ? 0 : 1);
   if (raft === null) return;
   const regions = openRegions(raft);
+  fields.add('raft_group_id', raft.node.read()?.groupId ?? '');
   fields.add('raft_node_id', ownId(raft));
   for (const [name, value] of regionFields(raft, raft.regions[0], steadyMs())) fields.add(`raft_${name}`, value);
   fields.add('raft_relayed_commands', counters.sum('relayedCommands'));
@@ -69,6 +79,7 @@ export function memberReplication(raft: RaftWords, fields: InfoFields): void {
   }
   const followers = leads ? followersOf(raft).filter(({ id }) => isReachable(raft, id)) : [];
   fields.add('connected_slaves', followers.length);
-  for (const [i, { host, port }] of followers.entries()) fields.add(`slave${i}`, `ip=${host},port=${port},state=online`);
+  for (const [i, { host, port }] of followers.entries())
+    fields.add(`slave${i}`, `ip=${host},port=${port},state=online`);
   fields.add('master_repl_offset', status[STATUS.committed]);
 }

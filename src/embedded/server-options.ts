@@ -23,6 +23,10 @@ const PATHS: readonly SettingName[] = ['logfile', 'pidfile', 'unixsocket', 'aclf
 /** Does not exist, and nobody can know its name: nothing is loaded from it, and SAVE fails. */
 const NO_DIRECTORY = join(tmpdir(), `skein-without-files-${randomHex(8)}`);
 
+export function isForRaft(name: string): boolean {
+  return name.startsWith('raft');
+}
+
 /** Throws TypeError if an option is unknown or has a bad value. */
 export function settingsOf(options: ServerSettings): LoadedSettings {
   const values = new Map<SettingName, SettingValue>();
@@ -37,11 +41,11 @@ export function settingsOf(options: ServerSettings): LoadedSettings {
       const setting = settingByName(name);
       if (setting === undefined || (given === options && WITHOUT_MEANING.includes(setting.name)))
         throw new TypeError(`There is no setting ${name}`);
+      if (isForRaft(setting.name))
+        throw new TypeError('An embedded server cannot be a member of a Raft group: start it as a process');
       values.set(setting.name, parse(setting, value, values));
       if (given === options) places.set(setting.name, [`option ${name}`]);
     }
-  if (values.get('raft') === 1 || values.get('raft-join') !== '')
-    throw new TypeError('An embedded server cannot be a member of a Raft group: start it as a process');
   const keepsFiles = values.get('appendonly') === 1 || values.get('save') !== '';
   if (keepsFiles && !places.has('dir')) throw new TypeError('The settings appendonly and save need the setting dir');
   const isImplemented = ({ name, implemented, defaultValue }: Setting<SettingName>): boolean =>

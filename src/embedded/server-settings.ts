@@ -78,6 +78,8 @@ export interface ServerSettings {
   'tls-auth-clients'?: boolean | 'no' | 'yes' | 'optional';
   /** Use TLS for the connection to the master. Default: no. */
   'tls-replication'?: boolean | 'yes' | 'no';
+  /** Use TLS between the members of a Raft group. Default: no. */
+  'tls-cluster'?: boolean | 'yes' | 'no';
   /** Allowed versions, of TLSv1, TLSv1.1, TLSv1.2 and TLSv1.3. Empty = the last two. Default: none. */
   'tls-protocols'?: string;
   /** Ciphers for TLS 1.2 and older, in OpenSSL notation. Default: none. */
@@ -284,6 +286,8 @@ export interface ServerSettings {
   'cluster-announce-port'?: number;
   /** As cluster-announce-port, for tls-port. Default: 0. */
   'cluster-announce-tls-port'?: number;
+  /** The port by which other members reach raft-port. 0 = the real port. Default: 0. */
+  'cluster-announce-bus-port'?: number;
   /** How CLUSTER SLOTS and SHARDS name the nodes. Default: ip. */
   'cluster-preferred-endpoint-type'?: 'ip' | 'hostname' | 'unknown-endpoint';
 }

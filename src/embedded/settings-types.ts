@@ -6,7 +6,7 @@ import type { Setting } from '../admin/setting.ts';
 import { EnumCodec, IntegerCodec, YesNoCodec } from '../admin/settings-codec.ts';
 import { SETTING_THEMES, type SettingName } from '../admin/settings-table.ts';
 import { fromByteString } from '../admin/settings-words.ts';
-import { settingsOf, WITHOUT_MEANING } from './server-options.ts';
+import { isForRaft, settingsOf, WITHOUT_MEANING } from './server-options.ts';
 
 const WIDTH = 120;
 const { values: defaults } = settingsOf({});
@@ -48,7 +48,7 @@ function describe(setting: Setting<SettingName>): string {
 
 /** Settings that do something here. All others are accepted, as in a configuration file. */
 function isOffered({ name, implemented, isHidden }: Setting): boolean {
-  return implemented === true && isHidden !== true && !WITHOUT_MEANING.includes(name);
+  return implemented === true && isHidden !== true && !WITHOUT_MEANING.includes(name) && !isForRaft(name);
 }
 
 export function settingsTypes(): string {

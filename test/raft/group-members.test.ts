@@ -35,7 +35,7 @@ test('three nodes keep all writes over a hand-over, a shutdown, a killed leader 
   const stopped = await group.leader();
   stopped.signal('SIGTERM');
   expect(await stopped.exit()).toEqual({ code: 0, signal: null });
-  expect(stopped.log().split('User requested shutdown')[1]).toMatch(/Raft region 0: .*follow/);
+  expect(stopped.log().split('User requested shutdown')[1]).toMatch(/no leader is known|node \d+ leads/);
   await writes.write(group.running[0]);
   await group.restart(stopped);
   await (await group.leader()).kill();

@@ -42,7 +42,7 @@ test.each<Options>([{ 'cluster-enabled': 'yes' }, { replicaof: ['127.0.0.1', 1] 
 );
 
 test('an embedded server cannot be a member', () => {
-  expect(() => settingsOf({ 'raft-join': 'host:1' })).toThrow('start it as a process');
+  expect(() => settingsOf({ 'raft-join': 'host:1' } as object)).toThrow('start it as a process');
 });
 
 test('old data goes into a new group, and no start ignores data', async () => {

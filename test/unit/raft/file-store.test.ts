@@ -46,7 +46,35 @@ test('the files have the bytes of format 1', () => {
     vote: [hex(`${REGION}/vote`, 0, 16), hex(`${REGION}/vote`, 4096, 5000)],
     head: String(readWhole(files, `${REGION}/head`)).split('\n'),
     identity: String(readWhole(files, `${FOLDER}/identity`)).split('\n'),
-  }).toMatchInlineSnapshot();
+  }).toMatchInlineSnapshot(`
+    {
+      "head": [
+        "{"index":1,"term":2,"members":{"nodes":[]},"shards":{"first":0,"end":2}}",
+        "37af8aae",
+        "",
+      ],
+      "identity": [
+        "{"format":1,"group":{"id":"ab","secret":"cd","shards":2,"databases":16,"hashKey":[1,-2],"electionMs":600},"node":7,"salt":4660}",
+        "023c34f9",
+        "",
+      ],
+      "log": [
+        "acfe832f583f2300010000000000020000000000030000000000000000000000312f320000000000",
+        "97c9766800000000020000000000030000000000000000000000010001000000",
+        "52a9955e00000000030000000000000000000000000000000000ffff00000000",
+      ],
+      "names": [
+        "head",
+        "log-000000000000001",
+        "snapshot-1.rdb",
+        "vote",
+      ],
+      "vote": [
+        "27244e11030000000000070000000000",
+        "27244e11030000000000070000000000",
+      ],
+    }
+  `);
   flip(files, `${FOLDER}/identity`, 30);
   expect(() => readIdentity(files, FOLDER)).toThrow('the checksum is wrong');
 });

@@ -58,8 +58,9 @@ export class GroupRequests {
     return `$${json.length}\r\n${json}\r\n`;
   }
 
-  private compact(): string {
-    for (const region of this.thread.regions.all) region.saveSnapshot(region.reportFailure('take a snapshot'));
+  /** One after the other, because the process writes one snapshot at a time. A region logs its own failure. */
+  private compact([region, ...rest] = this.thread.regions.all): string {
+    region?.saveSnapshot(() => this.compact(rest));
     return '+Background append only file rewriting started\r\n';
   }
 
