@@ -6,7 +6,7 @@
  *   note        | hash | 4, bit 24 HELD | handle of the copy in the store, 0 = none | block handle (the key) |      16 bytes
  *               a copy: the block has changed since · HELD: the block was released but is still in the arena, unchanged ·
  *               neither: the block was allocated after the snapshot began
- *   words       Int32: | table of notes | granules reported to the gauge |    Float64 from byte 8: | bytes of held blocks |
+ *   words       Int32: | table of notes | granules reported to the gauge |    Float64 from byte 8: | bytes of held blocks | … |
  *
  * One object per thread and shard; everything runs under the shard's latch.
  *
@@ -24,7 +24,11 @@ const NOTE_BYTES = 16;
 const KEY_AT = 12;
 const KEY_BYTES = 4;
 const HELD = 1 << 24;
-const WORDS_BYTES = 16;
+const WORDS_BYTES = 40;
+/** Float64 words. "Others" are the readers of block-versions.ts. */
+const CAPTURING = 1;
+const STORED_BY_OTHERS = 2;
+const HELD_BY_OTHERS = 3;
 /** Room for a note besides the copy: the note, and growth of the table. */
 const NOTE_ROOM_BYTES = 512 * 1024;
 
@@ -41,6 +45,7 @@ export function createCopyOnWriteMemory(maxBytes: number): CopyOnWriteMemory {
 export class CopyOnWriteStore implements CaptureSink {
   readonly store: Arena;
   private readonly live: Arena;
+  private readonly memory: CopyOnWriteMemory;
   private readonly table: HashTable;
   private readonly words: Int32Array;
   private readonly counts: Float64Array;
@@ -54,20 +59,40 @@ export class CopyOnWriteStore implements CaptureSink {
     this.store = new Arena(memory.store);
     this.table = new HashTable(this.store, KEY_AT, KEY_AT);
     this.words = new Int32Array(memory.words, 0, 2);
-    this.counts = new Float64Array(memory.words, 8, 1);
+    this.counts = new Float64Array(memory.words, 8);
+    this.memory = memory;
     live.captureSink = this;
   }
 
-  /** Begins the snapshot. No other capture may be active. */
+  /** The store, for another user on this thread. Its blocks do not count as those of the snapshot. */
+  shareStore(): Arena {
+    const store = new Arena(this.memory.store);
+    store.accounts = this.counts;
+    store.account = STORED_BY_OTHERS;
+    return store;
+  }
+
+  countHeldByOthers(bytes: number): void {
+    this.counts[HELD_BY_OTHERS] += bytes;
+  }
+
+  /** True from `begin` to `end`. */
+  get isCapturing(): boolean {
+    return this.counts[CAPTURING] !== 0;
+  }
+
+  /** Begins the snapshot. */
   begin(): void {
     if (this.words[0] !== 0) throw new Error('snapshot: the last one has not been cleared');
     this.words[0] = this.table.create();
     this.counts[0] = 0;
+    this.counts[CAPTURING] = 1;
     this.live.beginCapture();
   }
 
   /** Stops keeping old bytes; `clear` then frees them. */
   end(): void {
+    this.counts[CAPTURING] = 0;
     this.live.endCapture();
   }
 
@@ -105,12 +130,12 @@ export class CopyOnWriteStore implements CaptureSink {
 
   /** Bytes that the snapshot uses: copies, notes, and blocks that would otherwise be free. */
   keptBytes(): number {
-    return this.store.liveBytes() + this.counts[0];
+    return this.store.liveBytes() - this.counts[STORED_BY_OTHERS] + this.counts[0];
   }
 
-  /** Bytes of blocks that are released but stay in the arena for the snapshot. */
+  /** Bytes of blocks that are released but stay in the arena for any snapshot. */
   heldBytes(): number {
-    return this.counts[0];
+    return this.counts[0] + this.counts[HELD_BY_OTHERS];
   }
 
   /** True from `begin` until `clear` has freed everything. */
@@ -120,7 +145,7 @@ export class CopyOnWriteStore implements CaptureSink {
 
   noteOf(handle: number): number {
     this.key.writeInt32LE(handle, 0);
-    return this.table.find(this.words[0], hashOf(handle), this.key, 0, KEY_BYTES);
+    return this.table.find(this.words[0], hashOfHandle(handle), this.key, 0, KEY_BYTES);
   }
 
   /** Handle of the block's copy in the store; 0: the arena itself has the old bytes. */
@@ -133,7 +158,7 @@ export class CopyOnWriteStore implements CaptureSink {
     const note = this.store.allocate(NOTE_BYTES);
     const i32 = this.store.i32[note >>> 26];
     const w = (note & OFFSET_MASK) << 2;
-    const hash = hashOf(handle);
+    const hash = hashOfHandle(handle);
     i32[w] = hash;
     i32[w + 1] = KEY_BYTES | flags;
     i32[w + 2] = copy;
@@ -188,7 +213,7 @@ export class CopyOnWriteStore implements CaptureSink {
   }
 }
 
-function hashOf(handle: number): number {
+export function hashOfHandle(handle: number): number {
   const mixed = Math.imul(handle ^ (handle >>> 15), 0x2c1b3c6d);
   return Math.imul(mixed ^ (mixed >>> 13), 0x297a2d39) | 0;
 }

@@ -20,7 +20,9 @@ export class TableWalk {
   private readonly blocks: BlockView;
   private directory = 0;
   private hasPages = false;
+  private mask = 0;
   private bucket = 0;
+  private endBucket = 0;
   /** Position of the walk: block, first word of the bucket in it, next slot. */
   private block = 0;
   private word = 0;
@@ -34,7 +36,7 @@ export class TableWalk {
   /** Starts a walk; root 0 is an empty table. */
   start(root: number): void {
     this.count = 0;
-    this.buckets = 0;
+    this.buckets = this.endBucket = 0;
     this.bucket = -1;
     this.block = 0;
     if (root === 0) return;
@@ -45,8 +47,22 @@ export class TableWalk {
     this.directory = i32[at + DIRECTORY];
     if (this.directory === 0) return;
     this.count = i32[at + COUNT];
-    this.buckets = i32[at + MASK] + 1 + i32[at + SPLIT];
+    this.mask = i32[at + MASK];
+    this.buckets = this.endBucket = this.mask + 1 + i32[at + SPLIT];
     this.hasPages = i32[at + DIRECTORY_PAGES] !== 0;
+  }
+
+  /** The bucket of the entries with this hash. */
+  bucketOf(hash: number): number {
+    const divided = hash & ((this.mask << 1) | 1);
+    return divided < this.buckets ? divided : hash & this.mask;
+  }
+
+  /** After `start`: the walk covers this bucket and ends. */
+  onlyBucket(bucket: number): void {
+    this.bucket = bucket - 1;
+    this.endBucket = Math.min(bucket + 1, this.buckets);
+    this.block = 0;
   }
 
   /** The next entry, 0 = end. */
@@ -70,7 +86,7 @@ export class TableWalk {
   }
 
   private openBucket(): boolean {
-    if (++this.bucket >= this.buckets) return false;
+    if (++this.bucket >= this.endBucket) return false;
     this.block = this.directory;
     if (this.hasPages) {
       this.blocks.open(this.directory);

@@ -57,6 +57,8 @@ export interface InfoSource {
   /** See save-state.ts. */
   readonly saves: Float64Array;
 
+  /** Snapshots of connections. */
+  readonly pasts: { readonly count: number; readonly keptBytes: number };
   readonly snapshotMemory: { boundBytes(): number; timesFull(): number };
   readonly scripting: InfoScripts;
   readonly pushes: InfoPushes;

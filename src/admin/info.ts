@@ -2,17 +2,18 @@
  * The text of INFO. Each section is a function that adds its fields. Redis fields without a counterpart in Skein are 0 if that is true (it
  * never happens here), and missing otherwise.
  */
-import { raftSection } from './info-raft.ts';
-import { redirectsByMoved } from './settings-raft.ts';
+
 import os from 'node:os';
 import { CLIENT_FLAG } from './client-records.ts';
 import { InfoFields } from './info-fields.ts';
+import { raftSection } from './info-raft.ts';
 import { replication } from './info-replication.ts';
 import type { InfoCommand, InfoSource, InfoSpace } from './info-source.ts';
 import { listenersOf, mainPort } from './listeners.ts';
 import { residentBytes } from './resident-memory.ts';
 import { SAVE } from './save-state.ts';
 import type { CounterName } from './server-counters.ts';
+import { redirectsByMoved } from './settings-raft.ts';
 import { supervisorOf } from './supervisor-of.ts';
 import { REDIS_VERSION, SKEIN_VERSION } from './version.ts';
 
@@ -222,6 +223,8 @@ function persistence(source: InfoSource, fields: InfoFields): void {
   fields.add('rdb_last_load_keys_loaded', saves[SAVE.loadedKeys]);
   fields.add('snapshot_memory_limit', source.snapshotMemory.boundBytes());
   fields.add('snapshot_throttled', source.snapshotMemory.timesFull());
+  fields.add('client_snapshots', source.pasts.count);
+  fields.add('client_snapshot_memory', source.pasts.keptBytes);
   fields.add('snapshot_throttled_writes', source.counters.sum('throttledWrites'));
   const admitted = source.counters.sum('admittedWrites');
   fields.add('snapshot_waiting_writes', Math.max(0, source.counters.sum('throttledWrites') - admitted));

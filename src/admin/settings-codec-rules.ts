@@ -1,4 +1,4 @@
-/** Codecs for rules about some keys: durability-rule and memory-rule. A rule begins with a key pattern, or `db:<number>`. */
+/** Codecs for rules about some keys: durability-rule, memory-rule and history-rule. A rule begins with a key pattern, or `db:<number>`. */
 import type { ParseContext, RewriteLine, SettingValue } from './settings-codec.ts';
 import { Refusal, WordsCodec } from './settings-codec.ts';
 import { parseMemory, quoteWord } from './settings-words.ts';
@@ -97,6 +97,39 @@ export class MemoryRulesCodec extends RulesCodec {
     const text = super.parse(words, context);
     if (text instanceof Refusal || text.split(' ').length <= MOST_MEMORY_RULES * 3) return text;
     return new Refusal(`there can be ${MOST_MEMORY_RULES} rules`);
+  }
+}
+
+const UNIT_MS: Record<string, number> = { ms: 1, '': 1000, s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 };
+/** In force, each history rule also has the time since when it holds. */
+const START_TIME_BYTES = 16;
+
+/** Milliseconds of a text such as `90s` or `2h`; null: it is no positive duration. */
+export function parseDuration(text: string): number | null {
+  const parts = /^([1-9]\d{0,6})(ms|s|m|h|d|)$/.exec(text);
+  return parts === null ? null : Number(parts[1]) * UNIT_MS[parts[2]];
+}
+
+/** Key pattern and duration. */
+export class HistoryRulesCodec extends RulesCodec {
+  readonly accepts = 'pairs of a pattern or db:<number> and a duration in ms, s, m, h or d, or ""';
+  protected readonly wordsPerRule = 2;
+
+  protected lengthAt(): number {
+    return 2;
+  }
+
+  protected ruleAt(words: string[], at: number): string[] | Refusal {
+    const duration = words[at + 1].toLowerCase();
+    if (parseDuration(duration) === null) return new Refusal('argument must be a duration, such as 90s, 10m, 1h or 7d');
+    return [words[at], duration];
+  }
+
+  override parse(words: string[], context: ParseContext): string | Refusal {
+    const text = super.parse(words, context);
+    if (text instanceof Refusal || text.length + (text.split(' ').length / 2) * START_TIME_BYTES <= MOST_BYTES)
+      return text;
+    return new Refusal('the rules are too long');
   }
 }
 

@@ -1,7 +1,7 @@
 /** Settings that Redis does not have. */
 import { choice, custom, integer, size, yesNo } from './setting.ts';
 import { ShardPoliciesCodec } from './settings-codec-lists.ts';
-import { DurabilityRulesCodec, MemoryRulesCodec } from './settings-codec-rules.ts';
+import { DurabilityRulesCodec, HistoryRulesCodec, MemoryRulesCodec } from './settings-codec-rules.ts';
 
 export const OWN_SETTINGS = [
   integer(
@@ -77,6 +77,29 @@ export const OWN_SETTINGS = [
     'Memory limit for some keys: a pattern (as in KEYS) or db:<number>, the limit (0 = none), and a policy as in maxmemory-policy, which is the default. A key belongs to the first rule that matches. Keys of a rule with noeviction are not evicted for maxmemory either. Can be given several times.',
     { implemented: true },
   ),
+  custom(
+    'history-rule',
+    new HistoryRulesCodec(),
+    '',
+    'Keeps the earlier values of some keys, for CLIENT SNAPSHOT AT: a pattern (as in KEYS) or db:<number>, then how long, such as 90s, 10m, 1h or 7d. The longest match decides. Can be given several times.',
+    { implemented: true },
+  ),
+  integer(
+    'session-db',
+    15,
+    0,
+    2 ** 31 - 1,
+    'The database that keeps the sessions of CLIENT ONCE; the last one if there are fewer. It must be the same on all nodes.',
+    { atStart: true, implemented: true },
+  ),
+  integer(
+    'session-timeout',
+    3600,
+    1,
+    2 ** 31 - 1,
+    'Seconds for which a session of CLIENT ONCE is kept after its last new request.',
+    { implemented: true },
+  ),
   choice(
     'changed-redis-files',
     ['refuse', 'load'],
@@ -97,7 +120,7 @@ export const OWN_SETTINGS = [
     '0',
     0,
     2 ** 35 - 1,
-    'Memory for old versions of data that changes while a snapshot is written. While it is full, writes wait. 0 = 30% of the data, at least 64mb.',
+    'Memory for old versions of data that changes while a snapshot is written. While it is full, writes wait. CLIENT SNAPSHOT may use as much again; beyond it the oldest snapshot ends. 0 = 30% of the data, at least 64mb.',
     { implemented: true },
   ),
   size('feed-backlog-size', '0', 0, 2 ** 31, 'Bytes of changes that are kept for FEED READ. 0 = no change feed.', {

@@ -24,9 +24,11 @@ import type { Command } from './command.ts';
 import { DurabilityRules } from './durability-rules.ts';
 import { removeExpiredKey } from './expired-keys.ts';
 import { KeyChanges } from './key-changes.ts';
+import type { KeyVersions } from './key-versions.ts';
 import { LargeValues } from './large-values.ts';
 import { MemoryRules } from './memory-rules.ts';
 import { type ChangeListeners, ModifiedKeys, reportNewKeys } from './modified-keys.ts';
+import type { Past } from './past.ts';
 import type { RecordTaker, RecordWriter } from './record-taker.ts';
 import { Records } from './records.ts';
 import type { Session } from './session.ts';
@@ -121,6 +123,12 @@ export class CommandContext {
   readonly keyChanges: KeyChanges;
   /** `keyChanges`, if it was on when the operation began. */
   changes: KeyChanges | null = null;
+  /** Set by the executor. */
+  versions: KeyVersions | null = null;
+  /** The running command has changed keys that have a history. */
+  owesHistory = false;
+  /** The running command reads this instead of the present, and `nowMs` is its time. */
+  past: Past | null = null;
   /** proto-max-bulk-len: the longest string, in bytes. */
   maxBulkBytes = 0;
 
@@ -217,6 +225,7 @@ export class CommandContext {
 
   /** After each command: stages the command itself as a record, if it changed something and named no effects. */
   stageEffects(command: Command | null): void {
+    if (this.owesHistory) this.versions!.storeHistory();
     this.counters[COUNTER.changes] += this.dirty;
     if (this.dirty > 0 && !this.hasExplicitEffects && command !== null) this.records.takeCommand(this, command);
     if (this.rules !== null) this.records.endCommand(this);
@@ -384,6 +393,7 @@ export class CommandContext {
   }
 
   findWriteIn(db: number, arg: number): number {
+    if (this.past !== null) return this.findInPast(this.past, db, arg);
     const ks = (this.ks = this.spaces[this.shardOfArg[arg]]);
     const args = this.args;
     if (this.memoryRules !== null && this.writes) this.charge(db, arg);
@@ -391,6 +401,11 @@ export class CommandContext {
     if (h === 0 || !this.isExpired(ks, h)) return h;
     removeExpiredKey(this, ks, db, h);
     return 0;
+  }
+
+  private findInPast(past: Past, db: number, arg: number): number {
+    const { buf, starts, ends } = this.args;
+    return past.find(this, this.shardOfArg[arg], db, this.hashes[arg], buf.subarray(starts[arg], ends[arg]));
   }
 
   isExpired(ks: Keyspace, h: number): boolean {
@@ -462,6 +477,7 @@ export class CommandContext {
   /** Starts a record on entry `h` that is not the effect of a command: expiry, eviction. */
   recordOnEntry(ks: Keyspace, db: number, h: number, argc: number): RecordWriter {
     this.changes?.addKey(ks.shard, ks.hashOf(h));
+    this.versions?.noteEntry(ks, db, h);
     return this.records.start(this, ks, db, argc);
   }
 

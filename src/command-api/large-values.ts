@@ -71,6 +71,13 @@ export class LargeValues {
     return this.outCount;
   }
 
+  /** Their total size. */
+  get pinnedBytes(): number {
+    let bytes = 0;
+    for (let i = 0; i < this.outCount; i++) bytes += this.outEnds[i] - this.outStarts[i];
+    return bytes;
+  }
+
   /** Unpins all but the first `kept` values, because an error replaces the rest of the reply. */
   dropReplies(kept = 0): void {
     for (let i = kept; i < this.outCount; i++) this.outArenas[i].unpin(this.outHandles[i]);

@@ -26,8 +26,9 @@ import type { StreamLog } from '../replication/stream-log.ts';
 import type { Args } from '../resp/args.ts';
 import type { ScriptRuntime } from '../scripting/script-runtime.ts';
 import { ClientTraffic } from './client-traffic.ts';
-import type { CommandTable } from './command.ts';
+import type { Command, CommandTable } from './command.ts';
 import type { HotKeys } from './hot-keys.ts';
+import type { Past, PastOpener } from './past.ts';
 import { REPLY_MODE } from './reply-mode.ts';
 import type { ServerControl } from './server-control.ts';
 import type { SizeLogs } from './size-logs.ts';
@@ -56,6 +57,7 @@ export interface ServerContext extends InfoSource {
   readonly scripting: ScriptRuntime;
   readonly snapshotMemory: SnapshotMemoryGauge;
   readonly watches: WatchedKeys;
+  readonly pasts: PastOpener;
   readonly blocked: WaitingClients;
   readonly feedReaders: FeedClients;
   /** Pub/sub, client-side caching and MONITOR. */
@@ -97,6 +99,9 @@ export interface Peer extends PushPeer {
   /** Output that the system has not taken yet. */
   readonly unsentBytes: number;
 }
+
+/** As Session.onceNumber: CLIENT ONCE has failed, so the next request is refused. */
+export const BAD_ONCE = -1;
 
 export class Session implements Listener {
   readonly server: ServerContext;
@@ -162,6 +167,11 @@ export class Session implements Listener {
   /** Watched keys, and the ticket under which they are registered (src/dispatch/watches.ts). */
   watched: WatchedKey[] = [];
   watchTicket = 0;
+  /** CLIENT ONCE: the session and the number of the next request. 0: it has none. */
+  onceName = '';
+  onceNumber = 0;
+  /** CLIENT SNAPSHOT: what it reads. Null: the present. */
+  past: Past | null = null;
   readonly traffic = new ClientTraffic();
 
   constructor(server: ServerContext, id: number) {
@@ -189,10 +199,26 @@ export class Session implements Listener {
     return blocked !== null && server.clients.claimTicket(record) === blocked.ticket;
   }
 
+  /** Its requests run in src/dispatch/modes. */
+  get hasMode(): boolean {
+    return this.onceNumber !== 0 || this.past !== null;
+  }
+
+  /** A command has its reply. CLIENT ONCE outlasts only what leads up to EXEC. */
+  useUpOnce(command: Command | null): void {
+    const duringMulti = command?.spec.duringMulti;
+    if (this.multi === null && (duringMulti === undefined || duringMulti === 'ends')) this.onceNumber = 0;
+  }
+
+  closePast(): void {
+    this.past?.close();
+    this.past = null;
+  }
+
   /** It has state in its worker that usually lasts as long as the connection. */
   get isBoundToWorker(): boolean {
     const isReplica = this.feed !== null || this.replicaOptions !== null;
-    return this.isSubscriber || this.isMonitor || this.tracking !== null || isReplica;
+    return this.isSubscriber || this.isMonitor || this.past !== null || this.tracking !== null || isReplica;
   }
 
   /** Its worker keeps nothing for it, so it can move to another one (rule "move in a neutral state"). */
@@ -248,6 +274,7 @@ export class Session implements Listener {
 
   /** RESET: back to the state of a new connection. */
   reset(): void {
+    this.closePast();
     this.leave();
     this.db = 0;
     this.resp = 2;

@@ -192,6 +192,8 @@ export interface CommandSpec {
   /** Key argument `key` is changed in another database (MOVE, COPY). `number` returns that database; -1: the client's own. */
   otherDatabase?: { key: number; number: (args: Args) => number };
   run?: DataHandler;
+  /** Replaces `run` after CLIENT SNAPSHOT, for a read that does more than look up keys (CommandContext.past). */
+  runInPast?: DataHandler;
   session?: SessionHandler;
   /** Subcommands, with their short names: 'get', not 'config|get'. */
   subcommands?: CommandSpec[];

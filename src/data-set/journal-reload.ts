@@ -93,6 +93,7 @@ export async function replayOpenJournals(
 /** Removes all keys of all databases. */
 async function empty(access: ShardAccess): Promise<void> {
   await underAllLatchesSoon(access, () => {
+    for (const versions of access.versions) versions.reset();
     for (const space of access.spaces) for (let db = 0; db < space.rootCount; db++) space.flush(db);
     // records are replayed at time 0, and the time of a shard never runs backwards
     for (const header of access.headers) header.f64[SHARD_F64.newestMs] = 0;

@@ -6,6 +6,7 @@
  */
 
 import { PagePrefaulter } from '../../native-free-shm/page-prefaulter.ts';
+import { snapshotMemoryBound } from '../../native-free-shm/snapshot-memory-gauge.ts';
 import type { Log } from '../admin/log.ts';
 import { SAVE } from '../admin/save-state.ts';
 import type { SettingsStore } from '../admin/settings-store.ts';
@@ -28,9 +29,6 @@ import { type SharedMemory, STATE } from '../shard/shared-memory.ts';
 import { underAllLatchesSoon } from '../threads/all-latches.ts';
 import { BackgroundThread } from './background-thread.ts';
 
-/** Memory bound if snapshot-memory is 0. */
-const BOUND_SHARE_OF_DATA = 0.3;
-const MIN_BOUND_BYTES = 64 * 1024 * 1024;
 /** With less data a snapshot is over before clients notice it. */
 const LARGE_BYTES = 64 * 1024 * 1024;
 /** Memory for old bytes that is prefaulted before the cut, per shard. */
@@ -215,8 +213,7 @@ export class Snapshots {
   /** How many old bytes the snapshot may keep. */
   private memoryBound(): number {
     const { settings, access } = this.parts;
-    const set = settings.number('snapshot-memory');
-    return set !== 0 ? set : Math.max(access.liveBytes() * BOUND_SHARE_OF_DATA, MIN_BOUND_BYTES);
+    return snapshotMemoryBound(settings.number('snapshot-memory'), access.liveBytes());
   }
 
   /** As in Redis, files have the use of keys if the policy needs it. */

@@ -110,6 +110,10 @@ export class AtomicBatch {
     return DONE;
   }
 
+  holds(shard: number): boolean {
+    return this.latchedMark[shard] !== 0;
+  }
+
   /** Blocked clients must be served there before another command runs (rule "serve before release"). */
   private isSettling(shard: number): boolean {
     return (this.ctx.headerWords[shard][SHARD.interest] & INTEREST.settling) !== 0;
@@ -135,7 +139,7 @@ export class AtomicBatch {
       reply.error(routeError(shard));
       return DONE;
     }
-    if (ctx.hasRegions && !this.staysInRegion(command)) {
+    if (ctx.hasRegions && ctx.session?.isExecuting === true && !this.staysInRegion(command)) {
       reply.error(ERR.CROSS_REGION);
       return DONE;
     }
@@ -209,6 +213,7 @@ export class AtomicBatch {
   releaseLatches(): void {
     this.ctx.isBatch = false;
     this.ctx.mayBlock = true;
+    this.executor.versioned.past = null;
     this.releaseFrom(0);
   }
 

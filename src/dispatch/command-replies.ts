@@ -2,7 +2,7 @@
 
 import type { Command } from '../command-api/command.ts';
 import { REPLY_MODE } from '../command-api/reply-mode.ts';
-import type { ServerContext, Session } from '../command-api/session.ts';
+import { BAD_ONCE, type ServerContext, type Session } from '../command-api/session.ts';
 import type { ReplyWriter } from '../resp/reply-writer.ts';
 import type { BatchEffects } from './batch-effects.ts';
 import { countCall } from './call-statistics.ts';
@@ -41,6 +41,7 @@ export class CommandReplies {
   /** After a command has run. */
   finish(session: Session, command: Command, start: number): typeof ANSWERED {
     countCall(this.server, command, this.reply, start, command.isScript && this.scripts.isErrorCounted);
+    if (session.onceNumber !== 0) session.useUpOnce(command);
     if (session.replyMode !== REPLY_MODE.on) this.applyReplyMode(session, start);
     const { replies } = this.batch;
     if (replies !== null && usesData(command)) replies.add(session, start, this.reply.pos);
@@ -58,6 +59,8 @@ export class CommandReplies {
     this.reply.error(isExec ? execRefused(error) : error);
     if (isExec) session.leave();
     else if (session.multi !== null) session.multi.aborted = true;
+    session.useUpOnce(command);
+    if (command?.fullName === 'client|once') session.onceNumber = BAD_ONCE;
     this.server.errorStats.count(this.reply.buf, start + 1, this.reply.pos);
     if (command !== null) this.server.commandStats.rejected(command.id);
     if (session.replyMode !== REPLY_MODE.on) this.applyReplyMode(session, start);

@@ -30,6 +30,7 @@ import { FeedReaders } from './feed-readers.ts';
 import type { ThreadFacts } from './gate.ts';
 import { LocalDeadlines } from './local-deadlines.ts';
 import { MemoryBudget } from './memory-budget.ts';
+import { ClientPasts } from './modes/client-pasts.ts';
 import { ModificationNotifier } from './modification-notifier.ts';
 import { PipelineReader } from './pipeline-reader.ts';
 import { ReadyKeys } from './ready-keys.ts';
@@ -65,7 +66,7 @@ export interface WorkerParts {
   fail: ExecutorParts['fail'];
   /** Creates what session commands see of the thread. */
   makeContext: (
-    own: Pick<ServerContext, 'watches' | 'blocked' | 'feedReaders' | 'users' | 'propagate' | 'raft'>,
+    own: Pick<ServerContext, 'watches' | 'pasts' | 'blocked' | 'feedReaders' | 'users' | 'propagate' | 'raft'>,
   ) => ServerContext;
   /** Gets the duration of each eviction cycle, in ms. */
   noteEviction?: (ms: number) => void;
@@ -97,6 +98,7 @@ export function executorParts(parts: WorkerParts): Omit<ExecutorParts, 'ctx'> {
     ...parts,
     latches: access.latches,
     headers: access.headers,
+    versions: access.versions,
     process: access.process,
     latchPriority: access.latchPriority,
     doorbell: access.doorbells[FIRST_WORKER + rings.worker],
@@ -176,7 +178,9 @@ export function createWorker(parts: WorkerParts): Worker {
     one.scripting = parts.scripting;
   }
   const feedReaders = new FeedReaders(blocked, executor.batch, rings.worker);
+  const pasts = new ClientPasts(access, executor, cleanup, () => rings.ringSelf());
   const server = parts.makeContext({
+    pasts,
     watches,
     blocked,
     feedReaders,
@@ -188,6 +192,7 @@ export function createWorker(parts: WorkerParts): Worker {
   const evictor = new Evictor(executor, parts.steadyMs, parts.noteEviction ?? (() => {}));
   const facts = { ...parts.facts, overMemory: () => executor.memory.isRefusing() };
   const dispatcher = new Dispatcher({
+    pasts,
     ...{ server, watches, blocked, executor, timing, readyKeys, rings, facts, evictor, reply: parts.reply },
     ...{ latchPriority: access.latchPriority, counters: parts.counters, ownerOf: access.owners.ofShard },
   });

@@ -39,6 +39,8 @@ import {
   refuseToSubscriber,
 } from './gate.ts';
 import type { MemoryBudget } from './memory-budget.ts';
+import type { ClientPasts } from './modes/client-pasts.ts';
+import { refuseByMode, usesKeys } from './modes/session-modes.ts';
 import { feedMonitors } from './monitor-feed.ts';
 import { PausedCommands } from './paused-commands.ts';
 import { PipelineBatch } from './pipeline-batch.ts';
@@ -67,6 +69,7 @@ const BATCH_BYTES = 32 * 1024;
 export interface DispatcherParts {
   server: ServerContext;
   watches: Watches;
+  pasts: ClientPasts;
   blocked: BlockedClients;
   executor: Executor;
   facts: GateFacts;
@@ -135,8 +138,8 @@ export class Dispatcher {
     this.readyKeys = parts.readyKeys;
     this.ownerOf = parts.ownerOf;
     const transactions = (this.transactions = new Transactions(parts));
-    const { atomicBatch } = transactions;
-    const scripts = (this.scripts = new Scripts({ ...parts, atomicBatch, runtime: server.scripting }));
+    const { atomicBatch, modes } = transactions;
+    const scripts = (this.scripts = new Scripts({ ...parts, atomicBatch, modes, runtime: server.scripting }));
     transactions.scripts = scripts;
     const replies = (this.replies = new CommandReplies({ server, reply, scripts, batch: executor.batch }));
     const runAgain = (session: Session, command: Command, args: Args): void =>
@@ -198,16 +201,19 @@ export class Dispatcher {
         return PARKED;
       }
     }
-    if (session.isSubscriber) {
-      const refusal = refuseToSubscriber(session, command);
+    const { hasMode } = session;
+    if (session.isSubscriber || hasMode) {
+      const refusal =
+        (session.isSubscriber ? refuseToSubscriber(session, command) : null) ?? refuseByMode(session, command);
       if (refusal !== null) return this.replies.refuse(session, command, refusal, start);
     }
     this.counters[COMMANDS_PROCESSED]++;
     session.lastCommand = command.id;
     const began = --this.untimedCalls[command.id] < 0 ? this.timing.begin(command.id) : 0;
     if (this.pushes.log.anyMonitor) feedMonitors(this.pushes.log, session, command, args);
+    if (hasMode && usesKeys(command)) return this.runAsBatch(session, command, args, bits, began, start);
     if (command.session !== null) {
-      if (command.isScript) return this.runScript(session, command, args, bits, began, start);
+      if (command.isScript) return this.runAsBatch(session, command, args, bits, began, start);
       command.session(session, args, reply);
       if (session.tracking !== null && session.multi === null && !command.keepsCachingChoice)
         session.tracking.caching = null;
@@ -296,7 +302,8 @@ export class Dispatcher {
     return flagsWithScript(this.server.scripting, command, args);
   }
 
-  private runScript(
+  /** Runs a script, or a command of a client with a mode. */
+  private runAsBatch(
     session: Session,
     command: Command,
     args: Args,
@@ -306,8 +313,8 @@ export class Dispatcher {
   ): number {
     this.pushes.reads.begin(session, session.tracking !== null && this.takesTracks(session));
     this.executor.gateBits = bits & PROCESS_BITS;
-    if (this.scripts.run(session, command, args, this.reply, false, false) !== DONE)
-      return this.wait(session, command, args);
+    const runner = command.isScript ? this.scripts : this.transactions.modes;
+    if (runner.run(session, command, args, this.reply, false, false) !== DONE) return this.wait(session, command, args);
     this.countLastUse(session);
     if (began !== 0) this.timing.end(command, args, began, session);
     return this.replies.finish(session, command, start);

@@ -11,10 +11,12 @@
  * Invariant 2: if a handler fails after its first change, the shard is unusable and the process ends (rule "half a change ends the
  *              process").
  */
+
 import type { HalfSipHash } from '../../native-free-shm/half-siphash.ts';
 import type { Command, CommandTable } from '../command-api/command.ts';
 import type { CommandContext } from '../command-api/command-context.ts';
 import { ERR } from '../command-api/errors.ts';
+import { KeyVersions } from '../command-api/key-versions.ts';
 import type { LargeValues } from '../command-api/large-values.ts';
 import { FLAG } from '../command-api/spec.ts';
 import type { Journal } from '../journal/journal.ts';
@@ -24,11 +26,13 @@ import type { Listener } from '../pubsub/push-listener.ts';
 import type { ReadTracking } from '../pubsub/read-tracking.ts';
 import type { Args } from '../resp/args.ts';
 import type { ReplyWriter } from '../resp/reply-writer.ts';
+import type { ShardVersions } from '../shard/shard-versions.ts';
 import { INTEREST, PROCESS, SHARD, SHARD_F64, type ShardHeader } from '../shard/shared-memory.ts';
 import { BatchEffects } from './batch-effects.ts';
 import { CommandLatches, type CommandLatchParts } from './command-latches.ts';
 import { noteWaits } from './durability-waits.ts';
 import type { MemoryBudget } from './memory-budget.ts';
+import { VersionedCommands } from './modes/versioned-commands.ts';
 import { ShardRouter } from './shard-router.ts';
 import { ShownKeys } from './shown-keys.ts';
 
@@ -45,6 +49,7 @@ const MAX_LATCHED_BYTES = MAX_LATCHED_COPY_BYTES;
 const DENY_OOM = FLAG.denyoom;
 const READONLY = FLAG.readonly;
 const SETTLING = INTEREST.settling;
+const VERSIONING = PROCESS.versioning;
 
 /** Memory reserved for a write besides its arguments: growth of the table, a heap page, small results. */
 const SLACK_BYTES = 1 << 20;
@@ -60,6 +65,7 @@ export interface ExecutorParts extends CommandLatchParts {
   /** Process words. */
   process: Int32Array;
   hasher: HalfSipHash;
+  versions: readonly ShardVersions[];
   /** Shared with another executor whose commands are in the same batches. */
   batch?: BatchEffects;
   /** Shared with another executor. */
@@ -77,6 +83,7 @@ export class Executor {
   readonly latching: CommandLatches;
   readonly batch: BatchEffects;
   readonly large: LargeValues;
+  readonly versioned: VersionedCommands;
   readonly awaitJournal: (stamps?: readonly number[]) => void;
   readonly f64s: readonly Float64Array[];
   /** The state word when the command passed the gate. */
@@ -104,6 +111,8 @@ export class Executor {
     this.latching = new CommandLatches(parts);
     this.batch = parts.batch ?? new BatchEffects(parts.latches.length);
     this.shown = new ShownKeys(ctx, parts.journals, this.router, this.batch);
+    ctx.versions = new KeyVersions(ctx, parts.versions, parts.process);
+    this.versioned = new VersionedCommands(this, ctx.versions);
     this.memory = parts.memory;
     this.usage = ctx.ks.usage;
     this.large = ctx.large;
@@ -196,6 +205,7 @@ export class Executor {
     const additions = changes === null ? 0 : changes.additions;
     try {
       if ((ctx.writes = command.isWrite) && !this.reserve(command, args)) reply.error(this.roomError);
+      else if (this.stateWords[VERSIONING] !== 0) this.versioned.run(command, args, reply);
       else command.run!(ctx, args, reply);
       if (ctx.listening !== 0) this.signalUnsignalled(command, args, signalled);
       if (ctx.reads !== null && ctx.reads.readerWorker >= 0) this.noteReads(command, args, ctx.reads);
@@ -217,7 +227,8 @@ export class Executor {
     }
   }
 
-  private mutations(): number {
+  /** Changes whenever this thread changes the memory of a held shard. */
+  mutations(): number {
     const { spaces, held, heldCount } = this.ctx;
     let sum = spaces[held[0]].arena.mutations;
     for (let i = 1; i < heldCount; i++) sum += spaces[held[i]].arena.mutations;

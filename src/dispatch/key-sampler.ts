@@ -1,8 +1,10 @@
 /** Finds the keys that a limit evicts: samples some of a shard at a time, and keeps the best candidates of all shards. One object per limit. */
+
 import type { CommandContext } from '../command-api/command-context.ts';
 import { CHOICE, type EvictionPolicy } from '../keyspace/eviction-policy.ts';
 import { USAGE } from '../keyspace/key-usage.ts';
 import type { Keyspace } from '../keyspace/keyspace.ts';
+import { isSessionKey } from '../keyspace/own-keys.ts';
 import { type Candidate, EvictionPool } from './eviction-pool.ts';
 import type { RuleLimit, RuleLimits } from './rule-limits.ts';
 
@@ -33,6 +35,8 @@ export class KeySampler {
   touched = 0;
   /** Keys sampled since the last one that may be evicted. */
   private missed = 0;
+  /** A sample had a key that is never evicted, so samples must be searched. */
+  private hasMetKept = false;
 
   constructor(ctx: CommandContext, own: RuleLimit | null) {
     this.ctx = ctx;
@@ -69,7 +73,8 @@ export class KeySampler {
       const keys = this.policy.onlyVolatile ? ks.deadlines.count(db) : ks.count(db);
       if (keys === 0) continue;
       const most = this.choice === CHOICE.random ? 1 : Math.min(samples * evictions, MOST_SAMPLES);
-      const count = hasRules ? this.search(ks, db, keys, most, rules) : this.fill(ks, db, keys, most);
+      const count =
+        hasRules || this.hasMetKept ? this.search(ks, db, keys, most, rules) : this.fill(ks, db, keys, most);
       if (count > 0) this.missed = 0;
       found ||= count > 0 || this.missed <= SAMPLES_PER_KEY * keys;
       this.load(ks, count);
@@ -121,12 +126,20 @@ export class KeySampler {
   /** May the policies evict this key? Ask again before it is evicted: PERSIST, or new rules, may protect it now. */
   isAllowed(ks: Keyspace, db: number, h: number, rules: RuleLimits): boolean {
     if (this.policy.onlyVolatile && ks.deadlineOf(h) < 0) return false;
-    if (rules.limits.length === 0) return true;
     ks.key(h);
+    if (this.isKept(ks, db)) return false;
+    if (rules.limits.length === 0) return true;
     const limit = rules.limitOf(db, ks.kBuf, ks.kStart, ks.kEnd);
     if (this.own !== null) return limit === this.own;
     const policy = limit?.policy ?? this.policy;
     return policy.choice !== CHOICE.none && (!policy.onlyVolatile || ks.deadlineOf(h) >= 0);
+  }
+
+  /** For the key in the registers. Without its session a request could run twice; without its history a key would show wrong values. */
+  private isKept({ kBuf, kStart, kEnd }: Keyspace, db: number): boolean {
+    const isKept = isSessionKey(kBuf, kStart, kEnd) || this.ctx.versions!.belongsToHistory(db, kBuf, kStart, kEnd);
+    this.hasMetKept ||= isKept;
+    return isKept;
   }
 
   /** Was the key used since it was sampled? Then it becomes a candidate again with its new score. */

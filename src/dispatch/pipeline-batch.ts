@@ -213,6 +213,7 @@ export class PipelineBatch {
     return (
       session.authenticated &&
       session.multi === null &&
+      !session.hasMode &&
       session.tracking === null &&
       !session.isSubscriber &&
       session.replyMode === REPLY_MODE.on

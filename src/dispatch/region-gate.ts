@@ -10,6 +10,7 @@ import { type Command, REACH } from '../command-api/command.ts';
 import type { CommandContext } from '../command-api/command-context.ts';
 import type { Session } from '../command-api/session.ts';
 import { FLAG } from '../command-api/spec.ts';
+import { sessionKey } from '../keyspace/own-keys.ts';
 import { followerServes } from '../raft/follower-reads.ts';
 import { MODE, type RaftWords, type RegionWords } from '../raft/raft-memory.ts';
 import { Args } from '../resp/args.ts';
@@ -51,7 +52,9 @@ export class RegionGate {
     const isExec = command.runsTransaction;
     if (!usesData(command) || (isExec && (multi === null || multi.aborted))) return HERE;
     const { admitted } = this.ctx;
-    const flags = isExec ? multi!.gateFlags(command) : flagsWithScript(session.server.scripting, command, args);
+    const isOnce = session.onceNumber > 0;
+    let flags = isExec ? multi!.gateFlags(command) : flagsWithScript(session.server.scripting, command, args);
+    if (isOnce) flags |= FLAG.write;
     // DEBUG DIGEST and its like show the memory of this node
     if ((flags & (FLAG.admin | CHANGING_FLAGS)) === FLAG.admin) {
       admitted.fill(1);
@@ -60,6 +63,7 @@ export class RegionGate {
     let region = 0;
     if (this.raft.count > 1) {
       region = isExec ? this.regionOfTransaction(session) : this.addKeys(NO_KEYS, command, args);
+      if (isOnce) region = this.addSession(region, session, command);
       if (region === SEVERAL_REGIONS) return SEVERAL_REGIONS;
       admitted.fill(0);
       if (region === NO_KEYS && command.reach !== REACH.keys && command.spec.group !== 'scripting')
@@ -108,6 +112,13 @@ export class RegionGate {
       region = this.addShard(region, this.ctx.shardOfKey(args.buf, args.starts[arg], args.ends[arg]));
     }
     return region;
+  }
+
+  /** CLIENT ONCE stores the reply in the same round. */
+  private addSession(region: number, session: Session, command: Command): number {
+    if (command.reach === REACH.all) return SEVERAL_REGIONS;
+    const key = sessionKey(session.onceName, session.user.name);
+    return this.addShard(region, this.ctx.shardOfKey(key, 0, key.length));
   }
 
   private addShard(region: number, shard: number): number {

@@ -10,6 +10,7 @@
  * Invariant 2: after `call` has returned false, the script calls no further command.
  * Invariant 3: as in EXEC, no command waits, and all see the same time.
  */
+
 import { UndoLog } from '../../native-free-shm/undo-log.ts';
 import { COUNTER } from '../admin/server-counters.ts';
 import type { Command } from '../command-api/command.ts';
@@ -30,6 +31,7 @@ import { countCall } from './call-statistics.ts';
 import type { CommandTiming } from './command-timing.ts';
 import { DONE, type Executor } from './executor.ts';
 import { type GateFacts, refuseByFlags, refuseStale } from './gate.ts';
+import type { SessionModes } from './modes/session-modes.ts';
 import { feedMonitors } from './monitor-feed.ts';
 import { RecentKeys } from './recent-keys.ts';
 import { refuseInScript } from './rights.ts';
@@ -82,6 +84,8 @@ export class Scripts implements ScriptHost {
   private readonly server: ServerContext;
   private readonly executor: Executor;
   private readonly atomicBatch: AtomicBatch;
+  /** Null: no client runs the scripts. */
+  private readonly modes: SessionModes | null;
   private readonly runtime: ScriptRuntime;
   private readonly facts: GateFacts;
   private readonly counters: Float64Array;
@@ -116,6 +120,7 @@ export class Scripts implements ScriptHost {
     server: ServerContext;
     executor: Executor;
     atomicBatch: AtomicBatch;
+    modes?: SessionModes;
     runtime: ScriptRuntime;
     facts: GateFacts;
     counters: Float64Array;
@@ -124,6 +129,7 @@ export class Scripts implements ScriptHost {
     this.server = parts.server;
     this.executor = parts.executor;
     this.atomicBatch = parts.atomicBatch;
+    this.modes = parts.modes ?? null;
     this.runtime = parts.runtime;
     this.facts = parts.facts;
     this.counters = parts.counters;
@@ -145,8 +151,14 @@ export class Scripts implements ScriptHost {
     const { executor, atomicBatch } = this;
     const { ctx } = executor;
     this.collect(called, args);
-    const outcome = atomicBatch.latchCollected(reply, called.mayWrite, waits, priority);
+    const modes = session.hasMode ? this.modes : null;
+    modes?.begin(session, command, args);
+    const outcome = (modes ?? atomicBatch).latchCollected(reply, called.mayWrite, waits, priority);
     if (outcome !== DONE) return outcome;
+    if (modes?.answers(reply)) {
+      atomicBatch.releaseLatches();
+      return DONE;
+    }
     this.undoable = atomicBatch.latchedCount < ctx.spaces.length;
     if (this.undoable) for (let i = 0; i < atomicBatch.latchedCount; i++) this.capture(atomicBatch.latched[i]);
     const mark = reply.mark();
@@ -163,6 +175,7 @@ export class Scripts implements ScriptHost {
       return this.run(session, command, args, reply, waits, priority);
     }
     if (this.undoable) for (let i = 0; i < atomicBatch.latchedCount; i++) this.undoLogs[atomicBatch.latched[i]].keep();
+    modes?.finish(reply, mark);
     if (atomicBatch.end(reply, command, mark)) executor.batch.written.add(mark);
     session.applyDeferredSettings();
     return DONE;

@@ -94,14 +94,16 @@ export class ShardMaintenance {
     const ks = ctx.spaces[shard];
     ctx.refreshRules();
     estimateLifetimes(ks, headers[shard], now);
-    // during a snapshot, freed memory would be copied for it
-    const freed = !ks.arena.capturing() && ks.freeDropped(STEPS_PER_SLICE);
+    const { blocks } = ctx.versions!.shards[shard];
+    const collected = blocks.collect(STEPS_PER_SLICE);
+    // freed memory would be kept for a snapshot; those of connections may never all end
+    const freed = !blocks.isFileCapturing && ks.freeDropped(STEPS_PER_SLICE);
     ks.arena.freeOrphans();
     // a load has sized the tables for keys that are still to come
     const rehashed = ctx.raft?.regionOf(shard).mode !== MODE.loading && ks.rehash(STEPS_PER_SLICE);
     const evicted = this.evictTracked(shard);
     latch.release();
-    return expired || freed || rehashed || evicted;
+    return expired || collected || freed || rehashed || evicted;
   }
 
   /** Forgets tracked keys beyond tracking-table-max-keys. Returns true if there may be more. */

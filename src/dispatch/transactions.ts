@@ -23,6 +23,9 @@ import { countCall } from './call-statistics.ts';
 import type { CommandTiming } from './command-timing.ts';
 import { UNKNOWN_OUTCOME, WIDE_WRITE } from './data-replies.ts';
 import { DONE, type Executor } from './executor.ts';
+import type { GateFacts } from './gate.ts';
+import type { ClientPasts } from './modes/client-pasts.ts';
+import { SessionModes } from './modes/session-modes.ts';
 import { feedMonitors } from './monitor-feed.ts';
 import { refuseInExec } from './rights.ts';
 import type { Scripts } from './scripts.ts';
@@ -80,6 +83,7 @@ export class Transactions {
   private readonly watches: Watches;
   private readonly executor: Executor;
   readonly atomicBatch: AtomicBatch;
+  readonly modes: SessionModes;
   /** Set by the dispatcher. */
   scripts: Scripts | null = null;
   private readonly reply: ReplyWriter;
@@ -94,6 +98,8 @@ export class Transactions {
 
   constructor(parts: {
     server: ServerContext;
+    facts: GateFacts;
+    pasts: ClientPasts;
     watches: Watches;
     executor: Executor;
     reply: ReplyWriter;
@@ -105,6 +111,7 @@ export class Transactions {
     this.executor = parts.executor;
     this.atomicBatch = new AtomicBatch(parts.executor);
     if (parts.server.raft !== null) this.atomicBatch.messages = parts.server.pushes.transactionMessages;
+    this.modes = new SessionModes({ ...parts, atomicBatch: this.atomicBatch });
     this.reply = parts.reply;
     this.timing = parts.timing;
     this.counters = parts.counters;
@@ -133,23 +140,30 @@ export class Transactions {
       return DONE;
     }
     this.collect(session, transaction);
-    const outcome = atomicBatch.latchCollected(reply, transaction.writes, waits, priority);
+    const modes = session.hasMode ? this.modes : null;
+    modes?.begin(session, exec, null);
+    const outcome = (modes ?? atomicBatch).latchCollected(reply, transaction.writes, waits, priority);
     if (outcome !== DONE) return outcome;
     const mark = reply.pos;
     const broken = watches.broken(session, executor.ctx.nowMs);
     // the null reply shows that a watched key has changed
     if (broken) for (const { shard } of session.watched) executor.batch.touch(shard);
     watches.endLatched(session);
-    if (broken) {
-      reply.nullArray();
+    if (modes?.answers(reply)) {
       atomicBatch.releaseLatches();
+    } else if (broken || modes?.hasConflict()) {
+      reply.nullArray();
+      modes?.finish(reply, mark);
+      atomicBatch.end(reply, exec, mark);
     } else {
       this.runAll(session, transaction);
+      modes?.finish(reply, mark, this.gaps.length === 0);
       if (!atomicBatch.end(reply, exec, mark)) this.changed.length = 0;
       session.applyDeferredSettings();
       if (this.gaps.length > 0) this.detachReply(session, mark);
       else executor.batch.written.addElements(mark, this.changed);
     }
+    modes?.endTransaction();
     session.endMulti();
     return DONE;
   }
@@ -169,7 +183,7 @@ export class Transactions {
     let at = 0;
     this.gaps.length = this.changed.length = 0;
     session.isExecuting = true;
-    executor.ctx.isBatch = commands.length > 1;
+    executor.ctx.isBatch = commands.length > 1 || session.hasMode;
     executor.ctx.session = session;
     reply.array(commands.length);
     for (let i = 0; i < commands.length; i++) {

@@ -22,6 +22,7 @@ import type { Evictor } from './evictor.ts';
 import { BUSY, DONE, type Executor, GATE } from './executor.ts';
 import type { ForwardedCommands } from './forwarded-commands.ts';
 import { type GateFacts, isPaused, refuseByFlags, refuseByState } from './gate.ts';
+import { usesKeys } from './modes/session-modes.ts';
 import type { ReadyKeys } from './ready-keys.ts';
 import { HERE, type RegionGate } from './region-gate.ts';
 import { refuseByRights, refuseRemotely } from './rights.ts';
@@ -256,6 +257,8 @@ export class WaitingCommands {
     const { command, args, db } = item;
     executor.ctx.session = item.session;
     if (command.isScript) return scripts.run(item.session!, command, args, reply, true, priority);
+    if (item.session?.hasMode && usesKeys(command))
+      return this.parts.transactions.modes.run(item.session, command, args, reply, true, priority);
     // a split may have come while the command waited
     if (executor.router.route(command, args, db) < SEVERAL_SHARDS) return ELSEWHERE;
     return executor.executeWaiting(command, args, reply, db, item.noTouch, priority);

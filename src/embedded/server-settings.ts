@@ -20,11 +20,17 @@ export interface ServerSettings {
   'durability-rule'?: string | readonly string[];
   /** Memory limit for some keys: a pattern (as in KEYS) or db:<number>, the limit (0 = none), and a policy as in maxmemory-policy, which is the default. A key belongs to the first rule that matches. Keys of a rule with noeviction are not evicted for maxmemory either. Can be given several times. Default: none. */
   'memory-rule'?: string | readonly string[];
+  /** Keeps the earlier values of some keys, for CLIENT SNAPSHOT AT: a pattern (as in KEYS) or db:<number>, then how long, such as 90s, 10m, 1h or 7d. The longest match decides. Can be given several times. Default: none. */
+  'history-rule'?: string | readonly string[];
+  /** The database that keeps the sessions of CLIENT ONCE; the last one if there are fewer. It must be the same on all nodes. Default: 15. */
+  'session-db'?: number;
+  /** Seconds for which a session of CLIENT ONCE is kept after its last new request. Default: 3600. */
+  'session-timeout'?: number;
   /** What to do if Redis files next to Skein's data have changed since Skein loaded them: refuse to start, or load them again and set Skein's data aside. Default: refuse. */
   'changed-redis-files'?: 'refuse' | 'load';
   /** Writes wait while a replica is more than this behind. Keep it below client-output-buffer-limit for replicas. 0 = writes never wait. Default: 0. */
   'repl-lag-limit'?: number | string;
-  /** Memory for old versions of data that changes while a snapshot is written. While it is full, writes wait. 0 = 30% of the data, at least 64mb. Default: 0. */
+  /** Memory for old versions of data that changes while a snapshot is written. While it is full, writes wait. CLIENT SNAPSHOT may use as much again; beyond it the oldest snapshot ends. 0 = 30% of the data, at least 64mb. Default: 0. */
   'snapshot-memory'?: number | string;
   /** Bytes of changes that are kept for FEED READ. 0 = no change feed. Default: 0. */
   'feed-backlog-size'?: number | string;
@@ -290,4 +296,30 @@ export interface ServerSettings {
   'cluster-announce-bus-port'?: number;
   /** How CLUSTER SLOTS and SHARDS name the nodes. Default: ip. */
   'cluster-preferred-endpoint-type'?: 'ip' | 'hostname' | 'unknown-endpoint';
+  /** Be a member of a Raft group. The first start without raft-join makes a new group. Default: no. */
+  raft?: boolean | 'yes' | 'no';
+  /** host:port where any member serves clients. The first start joins its group. Turns raft on. Default: none. */
+  'raft-join'?: string;
+  /** The id of a group that has lost its majority for good. This member makes a new group with its data. Default: none. */
+  'raft-rescue'?: string;
+  /** TCP port for the other members. 0 = port + 10000. Default: 0. */
+  'raft-port'?: number;
+  /** Leaders split regions until there are this many. Each has its own shards and log. Default: 1. */
+  'raft-regions'?: number;
+  /** A follower passes commands on to the leader, or answers MOVED. Default: proxy. */
+  'raft-redirect'?: 'proxy' | 'moved';
+  /** Milliseconds that a command waits for a leader before CLUSTERDOWN. Default: 3000. */
+  'raft-wait'?: number;
+  /** Greatest age in milliseconds of what a follower shows after READONLY. Default: 1000. */
+  'raft-max-staleness'?: number;
+  /** The name of the master for Sentinel clients. Default: mymaster. */
+  'raft-name'?: string;
+  /** Milliseconds without a leader, at least, before an election. The first member sets it for the group. Default: 600. */
+  'raft-election-timeout'?: number;
+  /** A region takes a snapshot when its log has grown by this, and by the size of its last snapshot. Default: 67108864. */
+  'raft-snapshot-after'?: number | string;
+  /** Log that stays before a snapshot, for members that are behind. Default: 67108864. */
+  'raft-log-keep'?: number | string;
+  /** How the leader confirms reads, unless CLIENT CONSISTENCY says otherwise. Default: index. */
+  'raft-reads'?: 'log' | 'index' | 'lease';
 }

@@ -283,6 +283,14 @@ export class Keyspace extends EntryBlocks {
 
   // ---- deadlines and names
 
+  /** A number that falls whenever entry `h`, or a field of it, expires. 0: there is no such key at unix ms `ms`. */
+  unexpiredParts(h: number, ms: number): number {
+    if (h === 0 || (this.deadlineOf(h) >= 0 && this.deadlineOf(h) <= ms)) return 0;
+    if (this.typeOf(h) !== TYPE_HASH) return 1;
+    this.values.hashes.open(this.structure(h), this.encodingOf(h), ms);
+    return this.values.hashes.liveFields();
+  }
+
   /** Sets (unix ms) or removes (NO_DEADLINE) the deadline. Returns the entry, which moves when its header grows or shrinks. */
   setDeadline(db: number, h: number, deadline: number): number {
     const i32 = this.arena.i32[h >>> 26];

@@ -78,7 +78,7 @@ function fill(ks: Keyspace, read: () => void): void {
 }
 
 /** `earliest`: the deadline that is written as 1. */
-function readPairs(
+export function readPairs(
   ks: Keyspace,
   from: RdbReader,
   count: number,

@@ -4,6 +4,7 @@
  *
  * Redis 7.0 can read all of it, except hashes whose fields have deadlines, and streams with nacked entries or idempotent producers.
  */
+
 import type { Arena } from '../../native-free-shm/arena.ts';
 import type { BlockView } from '../../native-free-shm/block-view.ts';
 import type { CopyOnWriteStore } from '../../native-free-shm/copy-on-write-store.ts';
@@ -11,33 +12,21 @@ import { TreeWalk } from '../../native-free-shm/tree-walk.ts';
 import { HASH_ENCODING } from '../datatypes/hash-value.ts';
 import type { RdbWriter } from '../datatypes/rdb-writer.ts';
 import {
-  ENCODING_SHIFT,
-  HAS_DEADLINE,
-  HEADER_BYTES,
-  HEADER_BYTES_WITH_DEADLINE,
   KEY_BYTES_MASK,
   LARGE,
-  NO_DEADLINE,
   TYPE_HASH,
   TYPE_LIST,
-  TYPE_MASK,
   TYPE_SET,
-  TYPE_SHIFT,
   TYPE_SORTED_SET,
   TYPE_STREAM,
   TYPE_STRING,
-  WORD_CLOCK,
-  WORD_DEADLINE_HIGH,
-  WORD_DEADLINE_LOW,
-  WORD_META,
-  WORD_VALUE,
 } from './entry.ts';
 import { RdbHashWriter } from './rdb-hash-writer.ts';
 import { RdbListSetWriter } from './rdb-list-set-writer.ts';
 import { RdbStreamWriter } from './rdb-stream-writer.ts';
 import { RDB_TYPE } from './rdb-types.ts';
+import { ViewedEntry } from './viewed-entry.ts';
 
-const TWO_32 = 4294967296;
 const SMALL = 0;
 /** Bytes of a sorted set's entry at which score and member begin; see sorted-set-index.ts. */
 const SCORE_AT = 8;
@@ -46,55 +35,25 @@ const SCORED_MEMBER_AT = 16;
 /** What `step` writes. */
 const MODE = { done: 0, sortedSet: 1, hash: 2, list: 3, set: 4, stream: 5 } as const;
 
-export class RdbValueWriter {
+export class RdbValueWriter extends ViewedEntry {
   readonly out: RdbWriter;
-  /** Registers of `entry`: key, type, encoding, deadline in unix ms or NO_DEADLINE, access clock. */
-  keyBuf: Buffer;
-  keyStart = 0;
-  keyEnd = 0;
-  type = 0;
-  encoding = 0;
-  deadline = NO_DEADLINE;
-  clock = 0;
   /** Only Skein will read the result: types that Redis 7.0 does not know are allowed. */
   forSkein = false;
   /** Redis 7.0 must be able to read the result: deadlines of hash fields and ids of stream producers are left out. */
   forStock = false;
-  private readonly blocks: BlockView;
   private readonly listSet: RdbListSetWriter;
   private readonly stream: RdbStreamWriter;
   private readonly hash: RdbHashWriter;
   private readonly tree: TreeWalk;
-  private meta = 0;
-  private word = 0;
   private mode: number = MODE.done;
 
   constructor(blocks: BlockView, out: RdbWriter) {
-    this.blocks = blocks;
+    super(blocks);
     this.out = out;
     this.stream = new RdbStreamWriter(blocks.another(), out);
     this.listSet = new RdbListSetWriter(blocks.another(), out);
     this.hash = new RdbHashWriter(blocks.another(), out);
     this.tree = new TreeWalk(blocks.another());
-    this.keyBuf = blocks.buf;
-  }
-
-  /** Selects entry `h` for the methods below, and fills the registers. */
-  entry(h: number): void {
-    const { blocks } = this;
-    blocks.open(h);
-    const { i32 } = blocks;
-    const w = blocks.byte >> 2;
-    const meta = (this.meta = i32[w + WORD_META]);
-    const has = (meta & HAS_DEADLINE) !== 0;
-    this.type = (meta >>> TYPE_SHIFT) & TYPE_MASK;
-    this.word = i32[w + WORD_VALUE];
-    this.encoding = i32[w + WORD_CLOCK] >>> ENCODING_SHIFT;
-    this.clock = i32[w + WORD_CLOCK] & 0xffffff;
-    this.deadline = has ? i32[w + WORD_DEADLINE_HIGH] * TWO_32 + (i32[w + WORD_DEADLINE_LOW] >>> 0) : NO_DEADLINE;
-    this.keyBuf = blocks.buf;
-    this.keyStart = blocks.byte + (has ? HEADER_BYTES_WITH_DEADLINE : HEADER_BYTES);
-    this.keyEnd = this.keyStart + (meta & KEY_BYTES_MASK);
   }
 
   /** The RDB_TYPE that `begin` will write. */
@@ -194,11 +153,7 @@ export class RdbValueWriter {
 
   private string(): void {
     const { blocks, out } = this;
-    let start = this.keyEnd;
-    if ((this.meta & LARGE) !== 0) {
-      blocks.open(blocks.i32[(start + 3) >> 2]);
-      start = blocks.byte;
-    }
+    const start = this.openString();
     out.string(blocks.buf, start, start + this.word);
   }
 

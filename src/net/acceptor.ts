@@ -12,6 +12,7 @@ import { ServerSamples } from '../admin/server-samples.ts';
 import type { LoadedSettings } from '../admin/settings-parser.ts';
 import { SettingsStore, type SettingValues } from '../admin/settings-store.ts';
 import { REDIS_VERSION } from '../admin/version.ts';
+import { setHistoryRules } from '../command-api/history-rules.ts';
 import { threadUsers } from '../command-api/thread-users.ts';
 import { usageConflict } from '../commands/server/key-usage-setting.ts';
 import { DataDirectory, placeOf } from '../data-set/data-directory.ts';
@@ -281,6 +282,7 @@ export class Acceptor {
     await this.replicaWatch.countGoodReplicas(host.clock.wallMs());
     await underAllLatchesSoon(access, () => {
       resumeHistory(this);
+      setHistoryRules(access.process, settings.text('history-rule'), 0);
       access.setState(STATE.loading, false);
     });
     patience.close();

@@ -3,6 +3,7 @@
 import type { Users } from '../acl/users.ts';
 import { SAVE } from '../admin/save-state.ts';
 import type { SettingsStore } from '../admin/settings-store.ts';
+import { setHistoryRules } from '../command-api/history-rules.ts';
 import { usageConflict } from '../commands/server/key-usage-setting.ts';
 import { placeOf } from '../data-set/data-directory.ts';
 import { lockDataSet, unlockDataSet, WORK, workUnderWay } from '../data-set/data-set-lock.ts';
@@ -74,6 +75,10 @@ const EFFECTS: Readonly<Record<string, (targets: SettingsTargets) => string | nu
       ? 'with Raft the rules are fixed at the start'
       : switchRules({ access, memory: journalMemory }, settings.text('durability-rule')),
   'maxmemory-policy': ({ settings }) => usageConflict(settings),
+  'history-rule': ({ settings, access, host }) => {
+    underAllLatches(access, () => setHistoryRules(access.process, settings.text('history-rule'), host.clock.wallMs()));
+    return null;
+  },
   'memory-rule': ({ settings, access }) => {
     const problem = usageConflict(settings);
     if (problem === null) switchMemoryRules(access, settings.text('memory-rule'));

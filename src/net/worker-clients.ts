@@ -133,6 +133,7 @@ export class WorkerClients {
     const { server, thread, finished } = this.parts;
     if (connection.isFixed) thread.counters[COUNTER.fixedConnections]--;
     session.leave();
+    session.closePast();
     session.feed?.end();
     const subscriptions = server.pushes.leaving(session);
     // after the first step no push is sent

@@ -85,6 +85,7 @@ export function workerTasks(worker: WorkerThread): PeriodicTask[] {
         if (worker.start.worker >= worker.access.owners.inService) clients.moveAll(ANY_WORKER);
       },
     },
+    { name: 'close snapshots of connections that have ended', everyMs: 100, run: () => worker.server.pasts.sweep() },
     { name: 'continue deferred cleanup', everyMs: 100, run: () => cleanup.work() },
     {
       name: 'deliver pushes',

@@ -1,5 +1,5 @@
 /**
- * The texts of the active rules (settings durability-rule and memory-rule) in the process words, where all threads see them change at once.
+ * The texts of the active rules (durability-rule, memory-rule, history-rule) in the process words, where all threads see them change at once.
  */
 import { PROCESS, RULES_TEXT_BYTES } from './shared-memory.ts';
 
@@ -15,6 +15,7 @@ export interface RulesPlace {
 }
 export const DURABILITY_RULES: RulesPlace = { version: PROCESS.durabilityRules, text: PROCESS.rulesText };
 export const MEMORY_RULES: RulesPlace = { version: PROCESS.memoryRules, text: PROCESS.memoryRulesText };
+export const HISTORY_RULES: RulesPlace = { version: PROCESS.historyRules, text: PROCESS.historyRulesText };
 
 function textBytes(process: Int32Array, place: RulesPlace): Buffer {
   return Buffer.from(process.buffer, process.byteOffset + (place.text + 1) * 4, RULES_TEXT_BYTES);

@@ -15,6 +15,7 @@ import { Keyspace } from '../keyspace/keyspace.ts';
 import { RaftWords } from '../raft/raft-memory.ts';
 import { InterestTable } from './interest-table.ts';
 import { ShardOwners } from './shard-owners.ts';
+import { attachVersions, type ShardVersions } from './shard-versions.ts';
 import {
   FIRST_WORKER,
   PAUSE_BITS,
@@ -40,6 +41,8 @@ export class ShardAccess {
   readonly raft: RaftWords | null;
   /** By shard: old bytes that a snapshot needs. */
   readonly snapshots: readonly CopyOnWriteStore[];
+  /** By shard: for OBJECT VERSION and the snapshots of connections. */
+  readonly versions: readonly ShardVersions[];
   /** Memory used by all snapshots. */
   readonly snapshotMemory: SnapshotMemoryGauge;
   /** By thread number. */
@@ -78,6 +81,8 @@ export class ShardAccess {
     this.snapshots = shared.shards.map(
       (shard, i) => new CopyOnWriteStore(shard.snapshot, this.spaces[i].arena, this.snapshotMemory),
     );
+    const arenas = this.spaces.map((ks) => ks.arena);
+    this.versions = attachVersions(shared.versions, arenas, this.snapshots);
     this.latchPriority = new LatchPriority(this.process, PROCESS.latchPriority, thread, this.doorbells);
   }
 

@@ -23,6 +23,7 @@ import { createSlotMap } from '../keyspace/slot.ts';
 import { createRaftMemory, type RaftMemory } from '../raft/raft-memory.ts';
 import { createInterestMemory, type InterestMemory } from './interest-memory.ts';
 import { createShardOwners } from './shard-owners.ts';
+import { createVersionMemory } from './shard-versions.ts';
 
 /** Thread numbers are 1..63; areas with a place per thread have this many. */
 const THREAD_NUMBERS = 64;
@@ -53,6 +54,10 @@ export const PROCESS = {
   dataSetTurn: 8,
   /** 1: a thread rests, because no commands come (net/rest.ts). */
   resting: 10,
+  /** 1: OBJECT VERSION, CLIENT SNAPSHOT or a history rule has been used (rule "versions miss no change"). */
+  versioning: 14,
+  /** As `durabilityRules`, for the history rules. */
+  historyRules: 15,
   /** Float64 in two words: end of CLIENT PAUSE in unix ms, 0 = none. Written by the acceptor. */
   pauseEndMs: 4,
   /** Priority of operations that could not get their latches (rule "wait without latches"). */
@@ -69,8 +74,9 @@ export const PROCESS = {
   rulesText: RULES_AT,
   /** The same for the memory rules. */
   memoryRulesText: RULES_AT + RULES_WORDS,
+  historyRulesText: RULES_AT + 2 * RULES_WORDS,
   /** All data set folders that this process has claimed, at most CLAIMS, then 0. */
-  claims: RULES_AT + 2 * RULES_WORDS,
+  claims: RULES_AT + 3 * RULES_WORDS,
 } as const;
 /** Claimed folders that are remembered. A journal that moves through more of them cannot return to the later ones. */
 export const CLAIMS = 64;
@@ -202,6 +208,8 @@ export interface SharedMemory {
   slots: SharedArrayBuffer;
   /** The owner of each shard (shard-owners.ts). */
   owners: SharedArrayBuffer;
+  /** Versions of keys (shard-versions.ts). */
+  versions: SharedArrayBuffer;
   /** Null: Raft is off. */
   raft: RaftMemory | null;
 }
@@ -249,6 +257,7 @@ export function createSharedMemory(options: SharedMemoryOptions): SharedMemory {
     hashKey: options.hashKey,
     mostWorkers: options.mostWorkers ?? options.workers,
     databases: options.databases,
+    versions: createVersionMemory(options.shards),
     slots: createSlotMap(options.shards),
     owners: createShardOwners(options.shards, options.workers),
     raft: options.hasRaft ? createRaftMemory(options.shards) : null,

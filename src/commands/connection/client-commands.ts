@@ -1,7 +1,5 @@
 /** The subcommands of CLIENT. */
 
-import { withRaft } from '../raft/group-admin.ts';
-import { clientConsistency, clientToken } from '../raft/read-choice.ts';
 import type { CommandDocArgument, CommandSpec, FlagName } from '../../command-api/spec.ts';
 import {
   commandFamily,
@@ -16,6 +14,8 @@ import {
   text,
   token,
 } from '../../command-api/spec-parts.ts';
+import { withRaft } from '../raft/group-admin.ts';
+import { clientConsistency, clientToken } from '../raft/read-choice.ts';
 import { helpCommand } from '../server/help-command.ts';
 import {
   CLIENT_HELP,
@@ -32,6 +32,7 @@ import {
   clientSetname,
 } from './client.ts';
 import { clientKill } from './client-kill.ts';
+import { clientOnce, clientSnapshot } from './client-modes.ts';
 import { clientPause, clientUnpause } from './client-pause.ts';
 import { clientCaching, clientGetredir, clientTracking, clientTrackinginfo } from './client-tracking.ts';
 import { clientUnblock } from './client-unblock.ts';
@@ -91,6 +92,28 @@ const SETINFO_ARGUMENTS: CommandDocArgument[] = [
 
 export const CLIENT_SUBCOMMANDS: CommandSpec[] = [
   subcommand('id', '5.0.0', 2, OWN, 'Returns the id of the connection.', clientId),
+  subcommand(
+    'once',
+    'skein 0.1.0',
+    4,
+    OWN,
+    'Runs the next request at most once, however often it is sent.',
+    clientOnce,
+    {
+      arguments: [text('session'), integer('number')],
+      duringMulti: 'runs',
+    },
+  ),
+  command('snapshot', 'skein 0.1.0', -3, ['noscript', 'no_multi'], [], {
+    summary: 'Lets the connection read the data of one moment.',
+    complexity: 'O(N) for N shards',
+    arguments: [
+      oneOf('moment', token('ON'), token('OFF'), { name: 'unix-time-milliseconds', type: 'unix-time', token: 'AT' }),
+    ],
+    reach: 'all',
+    runsOnClientThread: true,
+    run: clientSnapshot,
+  }),
   subcommand('getname', '2.6.9', 2, OWN, 'Returns the name of the connection.', clientGetname),
   subcommand('setname', '2.6.9', 3, OWN, 'Names the connection.', clientSetname, {
     arguments: [text('connection-name')],
@@ -109,10 +132,36 @@ export const CLIENT_SUBCOMMANDS: CommandSpec[] = [
     arguments: [ON_OFF, option('MOVING-ENDPOINT-TYPE', text('type'))],
     session: clientMaintNotifications,
   }),
-  subcommand('consistency', 'skein 0.1.0', -2, OWN, 'Chooses or shows how the connection reads from a Raft group.', withRaft(clientConsistency), {
-    arguments: [optional(oneOf('mode', token('LOG'), token('INDEX'), token('LEASE'), { ...integer('milliseconds'), token: 'STALE' }, { ...text('token'), token: 'AFTER' }))],
-  }),
-  subcommand('token', 'skein 0.1.0', 2, [...OWN, 'no_multi'], 'Returns a token that covers all writes of the connection.', withRaft(clientToken)),
+  subcommand(
+    'consistency',
+    'skein 0.1.0',
+    -2,
+    OWN,
+    'Chooses or shows how the connection reads from a Raft group.',
+    withRaft(clientConsistency),
+    {
+      arguments: [
+        optional(
+          oneOf(
+            'mode',
+            token('LOG'),
+            token('INDEX'),
+            token('LEASE'),
+            { ...integer('milliseconds'), token: 'STALE' },
+            { ...text('token'), token: 'AFTER' },
+          ),
+        ),
+      ],
+    },
+  ),
+  subcommand(
+    'token',
+    'skein 0.1.0',
+    2,
+    [...OWN, 'no_multi'],
+    'Returns a token that covers all writes of the connection.',
+    withRaft(clientToken),
+  ),
   subcommand('list', '2.4.0', -2, ADMIN, 'Shows a line about each connection.', clientList, {
     arguments: LIST_ARGUMENTS,
     tips: NONDETERMINISTIC,

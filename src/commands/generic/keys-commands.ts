@@ -21,7 +21,8 @@ import { helpCommand } from '../server/help-command.ts';
 import { del, exists, touch, type } from './keys.ts';
 import { copy, copyDatabase, move, rename } from './keys-move.ts';
 import { keys, randomkey, scan, scanShard } from './keys-scan.ts';
-import { OBJECT_HELP, objectEncoding, objectFreq, objectIdletime, objectRefcount } from './object.ts';
+import { OBJECT_HELP, objectEncoding, objectFreq, objectIdletime, objectRefcount, objectVersion } from './object.ts';
+import { pastKeys, pastRandomkey, pastScan } from './past-keys.ts';
 
 const command = commandFamily('generic', 'keyspace');
 
@@ -87,6 +88,7 @@ export const KEYS_COMMANDS: CommandSpec[] = [
     reach: 'all',
     runsOnClientThread: true,
     run: keys,
+    runInPast: pastKeys,
   }),
   command('scan', '2.8.0', -2, ['readonly'], [], {
     summary: 'Iterates over the keys of a database, a few at a time.',
@@ -98,6 +100,7 @@ export const KEYS_COMMANDS: CommandSpec[] = [
     shardChoice: scanShard,
     runsOnClientThread: true,
     run: scan,
+    runInPast: pastScan,
   }),
   command('randomkey', '1.0.0', 1, ['readonly'], [], {
     summary: 'Returns a random key.',
@@ -106,6 +109,7 @@ export const KEYS_COMMANDS: CommandSpec[] = [
     reach: 'all',
     runsOnClientThread: true,
     run: randomkey,
+    runInPast: pastRandomkey,
   }),
   command('rename', '1.0.0', 3, ['write'], [oneKey(1, 'RW', 'access', 'delete'), oneKey(2, 'OW', 'update')], {
     summary: 'Renames a key; replaces the key that has the new name.',
@@ -144,6 +148,7 @@ export const KEYS_COMMANDS: CommandSpec[] = [
     objectSubcommand('freq', '4.0.0', 'Returns the logarithmic LFU counter of a key.', objectFreq),
     objectSubcommand('idletime', '2.2.3', 'Returns the seconds since a key was last used.', objectIdletime),
     objectSubcommand('refcount', '2.2.3', 'Returns the number of references to a value.', objectRefcount),
+    objectSubcommand('version', 'skein 0.1.0', 'Returns a text that changes whenever the key does.', objectVersion),
     helpCommand('OBJECT', '6.2.0', 'generic', KEYSPACE, OBJECT_HELP),
   ]),
 ];

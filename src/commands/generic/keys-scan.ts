@@ -19,7 +19,7 @@ import type { ReplyWriter } from '../../resp/reply-writer.ts';
 /** RANDOMKEY reads all keys after this many expired ones that it may not remove, as on a replica. */
 const MOST_EXPIRED_DRAWS = 100;
 
-const SHARD_STEP = 4294967296;
+export const SHARD_STEP = 4294967296;
 /** A call visits at most COUNT times this many buckets, so that it also ends in a sparse table. */
 const BUCKETS_PER_KEY = 10;
 /** One call can cover a whole database up to this size, under all latches. */
@@ -56,12 +56,12 @@ function isWanted(ks: Keyspace, h: number, args: Args): boolean {
 }
 
 /** Does the pattern in argument `arg` have a hash tag without wildcards? Only nodes of cluster-ports need to know. */
-function hasHashTag(ctx: CommandContext, args: Args, arg: number): boolean {
+export function hasHashTag(ctx: CommandContext, args: Args, arg: number): boolean {
   return arg !== 0 && ctx.isAtNode && /^[^{]*\{[^}*?[]+\}/.test(args.text(arg));
 }
 
 /** The first shard from `shard` on that the command reports, or the number of shards. */
-function nextReported(ctx: CommandContext, shard: number, isTagged: boolean): number {
+export function nextReported(ctx: CommandContext, shard: number, isTagged: boolean): number {
   let next = shard;
   while (next < ctx.shards && !isReported(ctx, next, isTagged)) next++;
   return next;

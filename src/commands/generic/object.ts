@@ -7,6 +7,7 @@ import type { Keyspace } from '../../keyspace/keyspace.ts';
 import type { Args } from '../../resp/args.ts';
 import { parseInt64 } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import { newEra } from '../../shard/shard-versions.ts';
 
 /** The longest decimal text of a 64-bit integer. */
 const MAX_INTEGER_TEXT_BYTES = 20;
@@ -57,6 +58,21 @@ export function objectRefcount(ctx: CommandContext, _args: Args, reply: ReplyWri
   else reply.integer(1);
 }
 
+/** A missing key has a version, too: it may have existed in between. */
+export function objectVersion(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
+  const shard = ctx.shardOfArg[2];
+  const hash = ctx.hashOf(2);
+  // old versions are not kept: this one equals no other
+  if (ctx.past?.hasChanged(ctx, shard, ctx.db, hash, args.bytes(2)))
+    return reply.bulkText(newEra(ctx.random32).toString(36));
+  const versions = ctx.versions!;
+  versions.switchOn();
+  const h = ctx.findPeek(2);
+  // keys and fields count as gone from their deadline on, before they are removed
+  const parts = ctx.ks.unexpiredParts(h, ctx.expiryMs);
+  reply.bulkText(`${versions.shards[shard].versionOf(hash, ctx.random32)}-${parts}`);
+}
+
 export const OBJECT_HELP = [
   'ENCODING <key>',
   '    The internal encoding of the value.',
@@ -66,4 +82,6 @@ export const OBJECT_HELP = [
   '    Seconds since the key was last used.',
   'REFCOUNT <key>',
   '    The number of references to the value.',
+  'VERSION <key>',
+  '    A text that changes whenever the key does.',
 ];

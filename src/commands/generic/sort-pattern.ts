@@ -69,7 +69,9 @@ export class SortPattern {
     const shard = ctx.shardOfKey(this.key, 0, length);
     if (!ctx.holds(shard)) throw new Error(`SORT reads shard ${shard} without its latch`);
     const ks = (ctx.ks = ctx.spaceOf(shard));
-    const h = ks.find(ctx.db, ks.hasher.hash(this.key, 0, length), this.key, 0, length);
+    const hash = ks.hasher.hash(this.key, 0, length);
+    if (ctx.past !== null) return ctx.past.find(ctx, shard, ctx.db, hash, this.key.subarray(0, length));
+    const h = ks.find(ctx.db, hash, this.key, 0, length);
     if (h === 0 || ctx.isExpired(ks, h)) return 0;
     if (!ctx.noTouch) ks.touch(h);
     return h;

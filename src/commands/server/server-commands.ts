@@ -1,6 +1,5 @@
 /** Commands about the server and whole databases. */
 
-import { compactLog, withRaft } from '../raft/group-admin.ts';
 import type { CommandDocArgument, CommandSpec, FlagName, SessionHandler } from '../../command-api/spec.ts';
 import {
   block,
@@ -18,7 +17,9 @@ import {
   text,
   token,
 } from '../../command-api/spec-parts.ts';
+import { pastDbsize } from '../generic/past-keys.ts';
 import { monitor } from '../pubsub/pubsub.ts';
+import { compactLog, withRaft } from '../raft/group-admin.ts';
 import { commandDocs } from './command-docs.ts';
 import {
   COMMAND_HELP,
@@ -164,6 +165,7 @@ export const SERVER_COMMANDS: CommandSpec[] = [
     reach: 'all',
     runsOnClientThread: true,
     run: dbsize,
+    runInPast: pastDbsize,
   }),
   flushCommand('flushdb', 'Removes all keys of the database.', 'O(N) for N keys of the database', flushdb),
   flushCommand('flushall', 'Removes all keys of all databases.', 'O(N) for N keys of all databases', flushall),

@@ -49,6 +49,7 @@ async function removeKeys(worker: WorkerThread, { first, end }: ShardRange): Pro
     ctx.heldCount = 0;
     for (const { shard } of spaces) ctx.held[ctx.heldCount++] = shard;
     ctx.begin(args, reply, 0, executor.enterShards(), true);
+    for (const { shard } of spaces) access.versions[shard].reset();
     for (const ks of spaces) for (let db = 0; db < ks.databases; db++) ctx.flush(ks, db);
     if (first === 0) scripting.store.flushLibraries();
     executor.publish();

@@ -16,6 +16,7 @@ export async function swapData(worker: WorkerThread, { place, libraries, journal
     if (!replication.follows) replication.promote(newHistoryId());
     scripting.store.flushLibraries();
     for (const code of libraries) scripting.storeLibrary(Buffer.from(code, 'latin1'));
+    for (const versions of access.versions) versions.reset();
     swapDatabases(worker);
   });
   executor.batch.clear();

@@ -1,0 +1,48 @@
+/** CLIENT ONCE and CLIENT SNAPSHOT. src/dispatch/modes runs the requests that follow them. */
+import type { CommandContext } from '../../command-api/command-context.ts';
+import { ERR } from '../../command-api/errors.ts';
+import { BAD_ONCE, type Session } from '../../command-api/session.ts';
+import type { Args } from '../../resp/args.ts';
+import { parseInteger } from '../../resp/numbers.ts';
+import type { ReplyWriter } from '../../resp/reply-writer.ts';
+
+const MOST_NAME_BYTES = 256;
+const BAD_NAME = `ERR The name of a session must have 1 to ${MOST_NAME_BYTES} bytes`;
+const BAD_NUMBER = 'ERR The number of a request must be a positive integer below 2^53';
+
+export function clientOnce(session: Session, args: Args, reply: ReplyWriter): void {
+  // it took effect when it was queued
+  if (session.isExecuting) return reply.ok();
+  const number = parseInteger(args.buf, args.starts[3], args.ends[3]);
+  // in a pipeline the request is on its way already, and must not run unprotected
+  session.onceNumber = BAD_ONCE;
+  if (args.length(2) === 0 || args.length(2) > MOST_NAME_BYTES) return reply.error(BAD_NAME);
+  if (!(number >= 1 && Number.isSafeInteger(number))) return reply.error(BAD_NUMBER);
+  session.onceName = args.text(2);
+  session.onceNumber = number;
+  if (session.multi === null) return reply.ok();
+  const command = session.server.commands.byId[session.lastCommand];
+  session.multi.queue(command, args, command.flagBits);
+  reply.queued();
+}
+
+export function clientSnapshot(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
+  const session = ctx.session!;
+  if (args.count === 4 && args.equalsIgnoreCase(2, 'at')) return snapshotAt(ctx, session, args, reply);
+  const isOn = args.equalsIgnoreCase(2, 'on');
+  if (args.count !== 3 || !(isOn || args.equalsIgnoreCase(2, 'off'))) return reply.error(ERR.SYNTAX);
+  const past = isOn ? session.server.pasts.snapshot(ctx, session) : null;
+  if (isOn && past === null) return reply.error('OOM there is no room for another snapshot');
+  session.closePast();
+  session.past = past;
+  reply.ok();
+}
+
+function snapshotAt(ctx: CommandContext, session: Session, args: Args, reply: ReplyWriter): void {
+  const atMs = parseInteger(args.buf, args.starts[3], args.ends[3]);
+  if (!(atMs > 0)) return reply.error(ERR.NOT_INTEGER);
+  if (atMs > session.server.nowMs()) return reply.error('ERR The time is in the future');
+  session.closePast();
+  session.past = session.server.pasts.history(ctx, session, atMs);
+  reply.ok();
+}

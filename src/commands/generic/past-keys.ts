@@ -1,0 +1,90 @@
+/**
+ * SCAN, KEYS, DBSIZE and RANDOMKEY on the snapshot of a connection. Its tables never change, so a cursor is shard * 2^32 + bucket, and SCAN
+ * returns each key exactly once.
+ */
+import type { CommandContext } from '../../command-api/command-context.ts';
+import type { PastTable } from '../../command-api/past.ts';
+import { reportedSpaces } from '../../command-api/reported-shards.ts';
+import { ScanRequest } from '../../command-api/scan-request.ts';
+import { TYPE_NAMES } from '../../keyspace/entry.ts';
+import type { Args } from '../../resp/args.ts';
+import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import { hasHashTag, nextReported, SHARD_STEP } from './keys-scan.ts';
+
+const request = new ScanRequest(1);
+
+/** Opens the next key of the walk that had not expired. False: there is none. */
+function nextKey(ctx: CommandContext, { walk, keys }: PastTable): boolean {
+  for (let h = walk.next(); h !== 0; h = walk.next()) {
+    keys.entry(h);
+    if (!keys.isExpiredAt(ctx.nowMs)) return true;
+  }
+  return false;
+}
+
+const matches = ({ keys }: PastTable): boolean =>
+  request.pattern.isAll || request.pattern.fits(keys.keyBuf, keys.keyStart, keys.keyEnd);
+const nameOf = ({ keys }: PastTable): string => keys.keyBuf.toString('latin1', keys.keyStart, keys.keyEnd);
+
+function tablesOf(ctx: CommandContext, isTagged = false): PastTable[] {
+  return reportedSpaces(ctx, isTagged).map(({ shard }) => ctx.past!.table(shard, ctx.db));
+}
+
+export function pastScan(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
+  const error = request.parseCursor(args) ?? request.parseOptions(args);
+  if (error !== null) return reply.error(error);
+  const isTagged = hasHashTag(ctx, args, request.patternAt);
+  const first = Math.floor(request.cursor / SHARD_STEP);
+  let shard = nextReported(ctx, first, isTagged);
+  let bucket = shard === first ? request.cursor % SHARD_STEP : 0;
+  let budget = request.count;
+  const names: string[] = [];
+  while (budget > 0 && shard < ctx.shards && ctx.holds(shard)) {
+    const table = ctx.past!.table(shard, ctx.db);
+    while (budget > 0 && bucket < table.walk.buckets) budget -= scanBucket(ctx, table, bucket++, names);
+    if (bucket < table.walk.buckets) break;
+    shard = nextReported(ctx, shard + 1, isTagged);
+    bucket = 0;
+  }
+  reply.array(2);
+  reply.bulkText(String(shard >= ctx.shards ? 0 : shard * SHARD_STEP + bucket));
+  reply.bulkTexts(names);
+}
+
+/** Adds the wanted keys of a bucket to `names`. Returns what it counts for COUNT. */
+function scanBucket(ctx: CommandContext, table: PastTable, bucket: number, names: string[]): number {
+  let seen = 0;
+  for (table.walk.onlyBucket(bucket); nextKey(ctx, table); seen++) {
+    const hasType = request.type === 0 || ctx.args.equalsIgnoreCase(request.type, TYPE_NAMES[table.keys.type]);
+    if (hasType && matches(table)) names.push(nameOf(table));
+  }
+  return Math.max(seen, 1);
+}
+
+export function pastKeys(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
+  request.pattern.set(args.buf, args.starts[1], args.ends[1]);
+  const names: string[] = [];
+  for (const table of tablesOf(ctx, hasHashTag(ctx, args, 1)))
+    while (nextKey(ctx, table)) if (matches(table)) names.push(nameOf(table));
+  reply.bulkTexts(names);
+}
+
+export function pastDbsize(ctx: CommandContext, _args: Args, reply: ReplyWriter): void {
+  reply.integer(tablesOf(ctx).reduce((keys, { walk }) => keys + walk.count, 0));
+}
+
+/** A key of a random bucket, or of the next one that has any. */
+export function pastRandomkey(ctx: CommandContext, _args: Args, reply: ReplyWriter): void {
+  const tables = tablesOf(ctx);
+  const buckets = tables.reduce((sum, { walk }) => sum + walk.buckets, 0);
+  const first = ctx.random32();
+  const names: string[] = [];
+  for (let i = 0; i < buckets && names.length === 0; i++) {
+    let bucket = (first + i) % buckets;
+    let at = 0;
+    while (bucket >= tables[at].walk.buckets) bucket -= tables[at++].walk.buckets;
+    for (tables[at].walk.onlyBucket(bucket); nextKey(ctx, tables[at]); ) names.push(nameOf(tables[at]));
+  }
+  if (names.length === 0) reply.null();
+  else reply.bulkText(names[ctx.random32() % names.length]);
+}

@@ -1,0 +1,42 @@
+/** Names of the keys that the server writes by itself: sessions of CLIENT ONCE, and histories. All texts are latin1. */
+import { SLOTS, slotOf } from './slot.ts';
+
+const SESSION_PREFIX = 'skein:once:';
+const HISTORY_NAME = /^\{[^}]+\}:history(:|$)/;
+const HASH_TAG = /^[^{]*\{([^}]+)\}/;
+
+/** A hash tag in `session` decides the slot. The user's name is in hex, so no two pairs give the same key. */
+export function sessionKey(session: string, user: string): Buffer {
+  return Buffer.from(`${SESSION_PREFIX}${session}:${Buffer.from(user, 'latin1').toString('hex')}`, 'latin1');
+}
+
+export function isSessionKey(buf: Buffer, start: number, end: number): boolean {
+  if (end - start < SESSION_PREFIX.length) return false;
+  for (let i = 0; i < SESSION_PREFIX.length; i++) if (buf[start + i] !== SESSION_PREFIX.charCodeAt(i)) return false;
+  return true;
+}
+
+/** The stream with the earlier values of a key. It is in the slot of the key. */
+export function historyKey(buf: Buffer, start: number, end: number): Buffer {
+  const key = buf.toString('latin1', start, end);
+  if (key !== '' && !key.includes('}')) return Buffer.from(`{${key}}:history`, 'latin1');
+  const tag = HASH_TAG.exec(key)?.[1] ?? numberInSlot(slotOf(buf, start, end));
+  return Buffer.from(`{${tag}}:history:${key}`, 'latin1');
+}
+
+export function isHistoryKey(buf: Buffer, start: number, end: number): boolean {
+  return buf[start] === 123 && HISTORY_NAME.test(buf.toString('latin1', start, end));
+}
+
+/** By slot: the lowest positive number whose text is in it; 0: not found yet. */
+let numbers: Int32Array | null = null;
+let lastNumber = 0;
+
+function numberInSlot(slot: number): number {
+  numbers ??= new Int32Array(SLOTS);
+  while (numbers[slot] === 0) {
+    const text = Buffer.from(String(++lastNumber));
+    numbers[slotOf(text, 0, text.length)] ||= lastNumber;
+  }
+  return numbers[slot];
+}
