@@ -1,7 +1,7 @@
 /** INFO replication. */
 
-import { memberReplication } from './info-raft.ts';
 import type { InfoFields } from './info-fields.ts';
+import { memberReplication } from './info-raft.ts';
 import { replicaFields } from './info-replica.ts';
 import type { InfoSource } from './info-source.ts';
 

@@ -20,7 +20,12 @@ function slotsByLeader(raft: RaftWords): Map<NodeId, SlotRange[]> {
 /** This node comes first, with `ownPort` while it is no member. `isTls`: the ports of the members are TLS ports. */
 export function raftTopology(raft: RaftWords, ownPort: number, isTls: boolean): Topology {
   const members = membersOf(raft);
-  const myself = members.find(({ id }) => id === ownId(raft)) ?? { id: ownId(raft), host: '', port: ownPort, raftPort: 0 };
+  const myself = members.find(({ id }) => id === ownId(raft)) ?? {
+    id: ownId(raft),
+    host: '',
+    port: ownPort,
+    raftPort: 0,
+  };
   const slots = slotsByLeader(raft);
   const leader = leaderOf(raft);
   const epoch = openRegions(raft).reduce((sum, { status }) => sum + status[STATUS.term], 0);

@@ -6,7 +6,7 @@ import type { Session } from './session.ts';
 const LOOPBACK = /^(127\.\d+\.\d+\.\d+|\[?::1\]?|\[?::ffff:127\.\d+\.\d+\.\d+\]?):\d+$/;
 
 /** True for the Unix socket and for connections from a loopback address. */
-export function isLocal(session: Session): boolean {
+export function isLocal(session: Pick<Session, 'isUnixSocket' | 'addr'>): boolean {
   return session.isUnixSocket || LOOPBACK.test(session.addr);
 }
 

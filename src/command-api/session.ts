@@ -29,6 +29,7 @@ import { ClientTraffic } from './client-traffic.ts';
 import type { Command, CommandTable } from './command.ts';
 import type { HotKeys } from './hot-keys.ts';
 import type { Past, PastOpener } from './past.ts';
+import { LINK_STATE, type Relayed } from './relayed.ts';
 import { REPLY_MODE } from './reply-mode.ts';
 import type { ServerControl } from './server-control.ts';
 import type { SizeLogs } from './size-logs.ts';
@@ -94,6 +95,12 @@ export interface Peer extends PushPeer {
   /** The parked command is blocked (BLPOP): the connection must notice if the client disconnects. */
   waits(): void;
   close(): void;
+  /** Closes the connection when its output has left. */
+  endAfterOutput(): void;
+  /** Sends replies of the leader. Must not be called during a batch. */
+  passOn(buf: Buffer, start: number, end: number): void;
+  /** The connection owes less output than before. */
+  onOutputSent(): void;
   /** Sends bytes that are no reply, to a replica. True: the buffer may be reused. */
   stream(buf: Buffer, start: number, end: number): boolean;
   /** Output that the system has not taken yet. */
@@ -140,6 +147,11 @@ export class Session implements Listener {
   /** With Raft: the last write that ran on this node is committed when this shard is durable up to this position. -1: none. */
   lastWriteShard = -1;
   lastWritePosition = 0;
+  /** With Raft: its commands at other members. Null: it has none. */
+  relayed: Relayed | null = null;
+  /** A LINK_STATE number, and the challenge of the link. */
+  linkState: number = LINK_STATE.none;
+  linkNonce = '';
   /** What a replica has told about itself (REPLCONF). */
   replicaOptions: ReplicaOptions | null = null;
   /** The client is a replica. Null: it is not. */
@@ -215,6 +227,17 @@ export class Session implements Listener {
     this.past = null;
   }
 
+  /** Its command blocks, here or at the leader. */
+  get isBlocked(): boolean {
+    return this.blocked !== null || this.relayed?.isBlocked === true;
+  }
+
+  /** The setting `timeout` applies. For a link, that of the client's own node does. */
+  get mayTimeOut(): boolean {
+    const waits = this.parked || this.isSubscriber || this.relayed?.isBusy === true;
+    return !waits && this.feed === null && this.linkState === LINK_STATE.none;
+  }
+
   /** It has state in its worker that usually lasts as long as the connection. */
   get isBoundToWorker(): boolean {
     const isReplica = this.feed !== null || this.replicaOptions !== null;
@@ -224,7 +247,7 @@ export class Session implements Listener {
   /** Its worker keeps nothing for it, so it can move to another one (rule "move in a neutral state"). */
   get isNeutral(): boolean {
     const isInTransaction = this.multi !== null || this.watched.length > 0;
-    return !this.parked && !isInTransaction && !this.isBoundToWorker;
+    return !this.parked && !isInTransaction && !this.isBoundToWorker && this.relayed?.isNeutral !== false;
   }
 
   park(): void {
@@ -276,6 +299,7 @@ export class Session implements Listener {
   reset(): void {
     this.closePast();
     this.leave();
+    this.relayed?.end();
     this.db = 0;
     this.resp = 2;
     this.name = '';

@@ -1,6 +1,5 @@
 /** All commands of the server, from the tables of their families. */
 
-import { SENTINEL_COMMANDS } from './raft/sentinel-commands.ts';
 import { CommandTable } from '../command-api/command.ts';
 import { BITMAP_COMMANDS } from './bitmaps/bitmap-commands.ts';
 import { BLOCKING_COMMANDS } from './blocking/blocking-commands.ts';
@@ -17,6 +16,7 @@ import { HASH_COMMANDS } from './hashes/hash-commands.ts';
 import { HYPER_LOG_LOG_COMMANDS } from './hyperloglogs/hyper-log-log-commands.ts';
 import { LIST_COMMANDS } from './lists/list-commands.ts';
 import { PUBSUB_COMMANDS } from './pubsub/pubsub-commands.ts';
+import { SENTINEL_COMMANDS } from './raft/sentinel-commands.ts';
 import { SCRIPT_COMMANDS } from './scripting/script-commands.ts';
 import { DEBUG_COMMANDS } from './server/debug-commands.ts';
 import { FEED_COMMANDS } from './server/feed-commands.ts';

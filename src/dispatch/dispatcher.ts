@@ -66,6 +66,17 @@ const OWNER_COMMANDS = COUNTER.ownerCommands;
 /** With maxmemory, a batch of a pipeline runs only if this much more would fit. */
 const BATCH_BYTES = 32 * 1024;
 
+/** The relay leaves the command to the dispatcher. */
+export const RUNS_HERE = 4;
+
+/** With Raft: brings commands to the leader (src/net/relay). */
+export interface Relay {
+  /** Sees each command first. Returns RUNS_HERE, or as `dispatch`; after ANSWERED the reply may come later. `bits`: the state word. */
+  take(session: Session, command: Command | null, args: Args, bits: number): number;
+  /** Takes a command that the region gate has not admitted after RUNS_HERE. */
+  retry(session: Session, command: Command, args: Args): number;
+}
+
 export interface DispatcherParts {
   server: ServerContext;
   watches: Watches;
@@ -90,8 +101,8 @@ export class Dispatcher {
   ringMode = false;
   /** Null: Raft is off. */
   readonly regionGate: RegionGate | null;
-  /** Takes a command for a region that this node cannot serve now. Returns ANSWERED or PARKED. Null: the command is refused. */
-  elsewhere: ((session: Session, command: Command, args: Args, region: number) => number) | null = null;
+  /** Null: commands that this node cannot serve are refused. */
+  relay: Relay | null = null;
   readonly scripts: Scripts;
   readonly pipelineBatch: PipelineBatch;
   private readonly server: ServerContext;
@@ -109,7 +120,7 @@ export class Dispatcher {
   readonly transactions: Transactions;
   private readonly blocked: BlockedClients;
   private readonly readyKeys: ReadyKeys;
-  private readonly replies: CommandReplies;
+  readonly replies: CommandReplies;
   readonly transport: RingTransport;
   private readonly paused: PausedCommands;
   private readonly forwarded: ForwardedCommands;
@@ -168,6 +179,10 @@ export class Dispatcher {
     const start = reply.pos;
     const bits = this.facts.stateBits();
     if ((bits & GENERATION_BITS) !== this.generation) this.renew(bits);
+    if (this.relay !== null) {
+      const outcome = this.relay.take(session, command, args, bits);
+      if (outcome !== RUNS_HERE) return outcome;
+    }
     // most commands pass these conditions; refuseByForm has them in full
     if (
       command === null ||
@@ -252,7 +267,7 @@ export class Dispatcher {
 
   private passOn(session: Session, command: Command, args: Args, region: number, start: number): number {
     if (region === SEVERAL_REGIONS) return this.replies.refuse(session, command, ERR.CROSS_REGION, start);
-    return this.elsewhere?.(session, command, args, region) ?? this.replies.refuse(session, command, NOT_LEADER, start);
+    return this.relay?.retry(session, command, args) ?? this.replies.refuse(session, command, NOT_LEADER, start);
   }
 
   /** Rights have changed: this thread learns them before it runs the next command. */

@@ -13,12 +13,14 @@
  * Invariant 3: a batch has at most as many commands as PipelineReader parses at once. With slow commands, all of which are timed, it ends
  *              after the one that passes MOST_MS.
  */
+
 import type { User } from '../acl/user.ts';
 import type { CommandStats } from '../admin/command-stats.ts';
 import { COUNTER } from '../admin/server-counters.ts';
 import type { Command } from '../command-api/command.ts';
 import type { CommandContext } from '../command-api/command-context.ts';
 import { ALLOWED, findDenial } from '../command-api/permission.ts';
+import { LINK_STATE } from '../command-api/relayed.ts';
 import { REPLY_MODE } from '../command-api/reply-mode.ts';
 import type { Session } from '../command-api/session.ts';
 import type { Args } from '../resp/args.ts';
@@ -216,6 +218,8 @@ export class PipelineBatch {
       !session.hasMode &&
       session.tracking === null &&
       !session.isSubscriber &&
+      session.relayed === null &&
+      session.linkState !== LINK_STATE.refused &&
       session.replyMode === REPLY_MODE.on
     );
   }

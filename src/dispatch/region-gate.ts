@@ -29,6 +29,11 @@ export function usesData(command: Command): boolean {
   return command.run !== null || command.isScript || command.runsTransaction;
 }
 
+/** False: the transaction has only commands such as INFO and CONFIG. */
+function needsData({ multi, watched, onceNumber }: Session): boolean {
+  return watched.length > 0 || onceNumber !== 0 || multi!.commands.some(usesData);
+}
+
 export class RegionGate {
   /** Commands on the whole keyspace use only the regions that this node serves, as cluster clients expect. Else they need all. */
   sharesKeyspace = false;
@@ -60,6 +65,7 @@ export class RegionGate {
       admitted.fill(1);
       return HERE;
     }
+    if (isExec && (flags & CHANGING_FLAGS) === 0 && !needsData(session)) return HERE;
     let region = 0;
     if (this.raft.count > 1) {
       region = isExec ? this.regionOfTransaction(session) : this.addKeys(NO_KEYS, command, args);

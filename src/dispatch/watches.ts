@@ -76,6 +76,7 @@ export class Watches implements WatchedKeys {
 
   /** Ends the watches of a session. Needs no latches. */
   end(session: Session): void {
+    session.relayed?.endWatch();
     const { watched } = session;
     if (watched.length === 0) return;
     this.forget(session);

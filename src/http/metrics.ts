@@ -4,6 +4,7 @@
  * prom-client does not fit: it keeps counters of its own, while these exist already in shared memory, and has no way to show a histogram that
  * somebody else has counted.
  */
+
 import { infoText } from '../admin/info.ts';
 import { SKEIN_VERSION } from '../admin/version.ts';
 import type { ServerContext } from '../command-api/session.ts';
@@ -11,6 +12,7 @@ import { addCommandMetrics, addDatabaseMetrics, addLogMetrics } from './command-
 import type { HttpExchange } from './http-exchange.ts';
 import { addInfoMetrics } from './info-metrics.ts';
 import { MetricText } from './metric-text.ts';
+import { addRaftMetrics } from './raft-metrics.ts';
 import { type ShardFigures, shardFigures, workerFigures } from './server-figures.ts';
 
 export function answerMetrics(exchange: HttpExchange): void {
@@ -25,6 +27,7 @@ function metricsOf(server: ServerContext): string {
   addCommandMetrics(metrics, server);
   addLogMetrics(metrics, server);
   addSkeinMetrics(metrics, server);
+  addRaftMetrics(metrics, server);
   return metrics.text;
 }
 

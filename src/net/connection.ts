@@ -20,6 +20,7 @@
  * Invariant 2: something always resumes a paused connection: the reply of the parked command, more input, or output that leaves the
  *   outbox or the kernel's queue. With a backlog alone, `resume` is scheduled.
  */
+
 import type { Socket } from 'node:net';
 import type { ClientRecords } from '../admin/client-records.ts';
 import { COUNTER } from '../admin/server-counters.ts';
@@ -36,6 +37,7 @@ import { Args } from '../resp/args.ts';
 import type { ReplyWriter } from '../resp/reply-writer.ts';
 import { NEED_MORE, PROTOCOL_ERROR, RequestReader } from '../resp/request-reader.ts';
 import type { ClientMemory } from './client-memory.ts';
+import { noteReply, noteRequest } from './command-sizes.ts';
 import type { ConnectionLimits } from './connection-limits.ts';
 import { ConnectionOutput, type OutputOwner } from './connection-output.ts';
 import type { InputBuffers } from './input-buffers.ts';
@@ -178,8 +180,10 @@ export class Connection implements Peer, OutputOwner {
    */
   private get acceptsInput(): boolean {
     if (this.ending || this.closed) return false;
-    if (this.session.blocked !== null) return true;
-    if (this.session.parked) return false;
+    const { isBlocked, parked, relayed } = this.session;
+    if (isBlocked) return true;
+    // the leader's replies wait for the client to read
+    if (parked) return relayed !== null && this.output.pendingBytes > 0;
     return this.isThrottled ? this.output.pendingBytes > 0 : !this.hasBacklog;
   }
 
@@ -256,7 +260,7 @@ export class Connection implements Peer, OutputOwner {
         if (next === PROTOCOL_ERROR) this.protocolError();
         return next === NEED_MORE ? pos : end;
       }
-      if (pipeline.ends[pipeline.count - 1] - pos >= limits.loggedRequestBytes) this.noteRequest(pipeline, pos);
+      if (pipeline.ends[pipeline.count - 1] - pos >= limits.loggedRequestBytes) noteRequest(session, pipeline, pos);
       for (let i = 0; i < pipeline.count; i++) {
         if (untilClock <= 0) {
           if (this.nextSegment()) endsAt = stopAt = -1;
@@ -283,7 +287,7 @@ export class Connection implements Peer, OutputOwner {
           return end;
         }
         if (reply.pos > stopAt) {
-          this.noteReply(pipeline, i, ran === 0 ? replyAt : dispatcher.pipelineBatch.lastReplyAt);
+          noteReply(session, pipeline, i, reply.pos - (ran === 0 ? replyAt : dispatcher.pipelineBatch.lastReplyAt));
           if (reply.pos > endsAt) {
             this.hasBacklog = pos < end;
             return pos;
@@ -294,28 +298,6 @@ export class Connection implements Peer, OutputOwner {
       reader.authenticated = open || session.authenticated;
     }
     return pos;
-  }
-
-  /**
-   * One of the commands that were read from `pos` on may be large enough for COMMANDLOG, or HOTKEYS wants to see all: notes the first, and
-   * has the others read again.
-   */
-  private noteRequest(pipeline: PipelineReader, pos: number): void {
-    const { session } = this;
-    const { sizeLogs, hotKeys } = session.server;
-    const bytes = pipeline.ends[0] - pos;
-    pipeline.count = 1;
-    sizeLogs.noteRequest(pipeline.commands[0], pipeline.args[0], bytes, session);
-    if (hotKeys.isActive) hotKeys.begin(bytes);
-  }
-
-  /** Notes the reply to command `i`, which begins at `start`, if it is large enough for COMMANDLOG, and for HOTKEYS. */
-  private noteReply(pipeline: PipelineReader, i: number, start: number): void {
-    const { session, thread } = this;
-    const { sizeLogs, hotKeys } = session.server;
-    const [command, args, bytes] = [pipeline.commands[i], pipeline.args[i], thread.reply.pos - start];
-    sizeLogs.noteReply(command, args, bytes, session);
-    if (hotKeys.isActive) hotKeys.end(command, args, bytes);
   }
 
   /** Reads the clock within a batch. True: the batch has run for BATCH_MS. */
@@ -335,7 +317,9 @@ export class Connection implements Peer, OutputOwner {
 
   private protocolError(): void {
     this.thread.counters[COUNTER.protocolErrors]++;
-    this.thread.reply.error(`ERR ${this.reader.error}`);
+    const error = `ERR ${this.reader.error}`;
+    if (this.session.relayed?.isBusy) this.session.relayed.failLast(error);
+    else this.thread.reply.error(error);
     this.ending = true;
   }
 
@@ -349,7 +333,7 @@ export class Connection implements Peer, OutputOwner {
     // it cannot leave before the script ends, and may bring SCRIPT KILL
     if (this.isLeaving) this.moveTo(STAYS);
     const isIdle = !this.isPaused && !this.hasBacklog && this.input.buf === null && output.bytes === 0;
-    if (!isIdle || session.isExecuting || this.inputEnded) return;
+    if (!isIdle || session.isExecuting || this.inputEnded || session.relayed?.isBusy) return;
     const end = readNow(socket, buf);
     if (end === 0) return;
     thread.counters[COUNTER.netInputBytes] += end;
@@ -403,6 +387,7 @@ export class Connection implements Peer, OutputOwner {
   private noteOutput(): void {
     const { bytes } = this.output;
     if (bytes > OUTPUT_PAUSE_BYTES) this.draining = true;
+    if (this.draining && this.session.relayed !== null && this.acceptsInput) this.socket.resume();
     if (this.output.exceedsSoftLimit(this.session.nowMs)) this.closeOverOutput();
     if (bytes > 0 || this.input.buf !== null || this.parkedBytes > 0 || this.showsSizes) this.noteSizes();
   }
@@ -439,6 +424,14 @@ export class Connection implements Peer, OutputOwner {
     else this.takePushes();
     this.endBatch(start, !tracks);
     this.resume();
+  }
+
+  passOn(buf: Buffer, start: number, end: number): void {
+    const { reply } = this.thread;
+    const at = reply.pos;
+    this.session.nowMs = this.thread.readClock();
+    reply.raw(buf, start, end);
+    this.endBatch(at);
   }
 
   waits(): void {
@@ -516,6 +509,7 @@ export class Connection implements Peer, OutputOwner {
   onOutputSent(): void {
     if (this.closed) return;
     this.session.feed?.continue();
+    this.session.relayed?.onOutputSent();
     this.noteOutput();
     if (this.ending) return this.endAfterOutput();
     if (this.destination !== STAYS) this.scheduleResume();
@@ -598,7 +592,7 @@ export class Connection implements Peer, OutputOwner {
 
   private endIfDone(): void {
     // as in Redis, a blocked client that disconnects is not served
-    if (this.inputEnded && this.session.blocked !== null) return this.close();
+    if (this.inputEnded && this.session.isBlocked) return this.close();
     if (this.ending || (this.inputEnded && !this.session.parked && !this.hasBacklog)) this.endAfterOutput();
   }
 
@@ -639,9 +633,9 @@ export class Connection implements Peer, OutputOwner {
     return this.output.closed;
   }
 
-  /** Output waits in the outbox. */
+  /** Output waits in the outbox, or will come from the leader. */
   get owesOutput(): boolean {
-    return this.output.owedBytes > 0;
+    return this.output.owedBytes > 0 || this.session.relayed?.isBusy === true;
   }
 
   private closeOverInput(): void {
@@ -670,14 +664,7 @@ export class Connection implements Peer, OutputOwner {
     output.sweep();
     // a client that takes its output is not idle, however slow it is
     if (output.hasMoved()) session.nowMs = Math.max(session.nowMs, nowMs);
-    if (
-      timeoutSeconds > 0 &&
-      !session.parked &&
-      !session.isSubscriber &&
-      session.feed === null &&
-      nowMs - session.nowMs > timeoutSeconds * 1000
-    )
-      return this.close();
+    if (timeoutSeconds > 0 && session.mayTimeOut && nowMs - session.nowMs > timeoutSeconds * 1000) return this.close();
     // the settings may have changed
     if (output.hardRoom() < 0 || output.exceedsSoftLimit(nowMs)) this.closeOverOutput();
     this.noteSizes();

@@ -135,6 +135,7 @@ export class WorkerClients {
     session.leave();
     session.closePast();
     session.feed?.end();
+    session.relayed?.end();
     const subscriptions = server.pushes.leaving(session);
     // after the first step no push is sent
     if (subscriptions.next().done !== true) server.cleanup.add(subscriptions);
@@ -154,6 +155,7 @@ export class WorkerClients {
   /** Forgets a connection that moves, and returns what its next worker needs. */
   pack(session: Session, socket: Socket, input: Uint8Array): MovingClient {
     this.connections.delete(session.id);
+    session.relayed?.end();
     return { handle: releaseHandle(socket), session: packSession(session), input };
   }
 

@@ -100,6 +100,11 @@ export function workerTasks(worker: WorkerThread): PeriodicTask[] {
       everyMs: 1000,
       run: (nowMs) => clients.sweep(nowMs, settings.number('timeout')),
     },
+    {
+      name: 'connect subscribers to members that are back',
+      everyMs: worker.server.raft === null ? Number.POSITIVE_INFINITY : 250,
+      run: () => worker.relay?.sweep(),
+    },
     { name: 'disconnect replicas that are too slow', everyMs: 1000, run: (nowMs) => feeds.sweep(nowMs) },
     { name: 'retry commands of the master that wait', everyMs: 100, run: () => worker.masterLink?.continue() },
     {

@@ -42,6 +42,7 @@ import { runPeriodically } from './periodic-tasks.ts';
 import { RingEnds } from './pool/worker-rings.ts';
 import { QuorumWaits } from './raft/quorum-waits.ts';
 import type { RoundQueue } from './raft/round-queue.ts';
+import type { CommandRelay } from './relay/command-relay.ts';
 import { MasterLink } from './replica/master-link.ts';
 import { endRest, Rest } from './rest.ts';
 import { LoadMeter } from './routing/load-meter.ts';
@@ -103,6 +104,8 @@ export class WorkerThread implements ConnectionThread {
   /** Only worker 0 has one. */
   readonly masterLink: MasterLink | null;
   readonly loader;
+  /** Null: Raft is off. */
+  relay: CommandRelay | null = null;
   /** Only worker 0 has one, with Raft. */
   rounds: RoundQueue | null = null;
   private readonly onMessage: (message: ToWorker) => void;
@@ -238,7 +241,13 @@ export class WorkerThread implements ConnectionThread {
     );
     this.scripting.prepareEngine();
     if (this.settings.number('http-port') !== 0) void this.http.load();
-    receiveSockets(this.start.sockets, this.onMessage).then(() => this.control.send({ kind: 'ready' }));
+    Promise.all([receiveSockets(this.start.sockets, this.onMessage), this.loadRelay()]).then(() =>
+      this.control.send({ kind: 'ready' }),
+    );
+  }
+
+  private async loadRelay(): Promise<void> {
+    if (this.server.raft !== null) this.relay = new (await import('./relay/command-relay.ts')).CommandRelay(this);
   }
 
   private makeQuorumWaits(): QuorumWaits | null {
@@ -335,6 +344,7 @@ export class WorkerThread implements ConnectionThread {
     this.beat();
     this.wakeTasks();
     this.outbox.release();
+    this.relay?.noteChanges();
     this.clients.closeKilled();
     this.feeds.continue();
     this.masterLink?.continue();

@@ -8,7 +8,7 @@
 import { takeAll } from '../../native-free-shm/deferred-cleanup.ts';
 import { ReplyWriter } from '../resp/reply-writer.ts';
 import { ChangePushes } from './change-pushes.ts';
-import { ALL_SHARDS, EVENT, EventLog, type LogRecord, READ_LOST, READ_MORE, WANT } from './event-log.ts';
+import { ALL_SHARDS, EVENT, EventLog, LogRecord, READ_LOST, READ_MORE, WANT } from './event-log.ts';
 import { type DeliverOn, isForNode, writeKeyEvent } from './key-event-records.ts';
 import { NamedListeners, PatternTable } from './local-subscribers.ts';
 import { MessageBatch } from './message-batch.ts';
@@ -32,9 +32,13 @@ export class PushHub {
   readonly tracking: TrackingClients;
   readonly reads: ReadTracking;
   readonly changes: ChangePushes;
+  /** Called after a subscription has begun or ended. */
+  onSubscription: ((listener: Listener, topic: number, name: string, isOn: boolean) => void) | null = null;
   private readonly channels = new NamedListeners();
   private readonly patterns = new PatternTable();
   private readonly shardChannels = new NamedListeners();
+  /** Set during `announce`. */
+  private audience: ((listener: Listener) => boolean) | null = null;
   private lastChannel = '';
   private readonly monitors = new Set<Listener>();
   /** All subscribers and monitors of this worker. */
@@ -125,6 +129,7 @@ export class PushHub {
     this.tableOf(topic).add(name, listener, since);
     listener.isSubscriber = true;
     this.listeners.add(listener);
+    this.onSubscription?.(listener, topic, name, true);
     return true;
   }
 
@@ -136,6 +141,7 @@ export class PushHub {
     this.registry.remove(topic, Buffer.from(name, 'latin1'));
     listener.isSubscriber = subscriptions.total > 0;
     this.forgetIfIdle(listener);
+    this.onSubscription?.(listener, topic, name, false);
     return true;
   }
 
@@ -226,6 +232,23 @@ export class PushHub {
   /** Delivers all new records. */
   catchUp(): void {
     while (this.deliver());
+  }
+
+  /** Sends a message of the server itself to some subscribers of this worker. Must not be called during a batch. */
+  announce(channel: string, text: string, isFor: (listener: Listener) => boolean): void {
+    const record = Object.assign(new LogRecord(), { kind: EVENT.message, position: Number.POSITIVE_INFINITY });
+    this.audience = isFor;
+    this.deliverKeyEvent(
+      record,
+      Buffer.from(channel, 'latin1'),
+      0,
+      channel.length,
+      Buffer.from(text, 'latin1'),
+      0,
+      text.length,
+    );
+    this.audience = null;
+    this.flush();
   }
 
   private closeAll(): void {
@@ -319,6 +342,7 @@ export class PushHub {
     for (const listener of listeners) {
       if (listener.subscriptions!.byTopic[topic].get(name)! > record.position) continue;
       if (record.kind === EVENT.keyEvent && !isForNode(listener.share, topic, name, record.shard)) continue;
+      if (this.audience?.(listener) === false) continue;
       // RESP2 and RESP3 differ in this byte only
       buf[0] = listener.resp === 3 ? PUSH : ARRAY;
       this.send(listener, buf, 0, pos, record.shard);

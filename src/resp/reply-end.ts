@@ -5,8 +5,8 @@ const MINUS = 45;
 const ZERO = 48;
 
 /** What follows the first line of a reply of this type. */
-const FOLLOWED_BY = { nothing: 0, bytes: 1, replies: 2, pairs: 3, pairsAndReply: 4 } as const;
-const BY_TYPE = new Uint8Array(256);
+export const FOLLOWED_BY = { nothing: 0, bytes: 1, replies: 2, pairs: 3, pairsAndReply: 4 } as const;
+export const BY_TYPE = new Uint8Array(256);
 for (const type of '$=!') BY_TYPE[type.charCodeAt(0)] = FOLLOWED_BY.bytes;
 for (const type of '*~>') BY_TYPE[type.charCodeAt(0)] = FOLLOWED_BY.replies;
 BY_TYPE['%'.charCodeAt(0)] = FOLLOWED_BY.pairs;

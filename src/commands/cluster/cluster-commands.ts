@@ -1,7 +1,5 @@
 /** CLUSTER, ASKING, READONLY and READWRITE. Without `cluster-ports` or Raft they reply like a Redis server with `cluster-enabled no`. */
 
-import { describeGroup, forgetMember, type RaftHandler, takeOver, withRaft } from '../raft/group-admin.ts';
-import { readOnly, readWrite } from '../raft/read-choice.ts';
 import type { CommandDocArgument, CommandSpec, FlagName, SessionHandler } from '../../command-api/spec.ts';
 import {
   block,
@@ -16,6 +14,8 @@ import {
   text,
   token,
 } from '../../command-api/spec-parts.ts';
+import { describeGroup, forgetMember, type RaftHandler, takeOver, withRaft } from '../raft/group-admin.ts';
+import { readOnly, readWrite } from '../raft/read-choice.ts';
 import { helpCommand } from '../server/help-command.ts';
 import {
   clusterInfo,
@@ -119,7 +119,8 @@ const REPORTS: CommandSpec[] = [
 
 function unsupported(name: string): SessionHandler {
   return inCluster(({ server }, _args, reply) => {
-    const reason = server.raft === null ? 'the nodes of cluster-ports are threads of one server' : 'the nodes are a Raft group';
+    const reason =
+      server.raft === null ? 'the nodes of cluster-ports are threads of one server' : 'the nodes are a Raft group';
     reply.error(`ERR CLUSTER ${name.toUpperCase()} is not supported: ${reason}`);
   });
 }

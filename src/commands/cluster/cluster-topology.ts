@@ -1,7 +1,8 @@
 /** The subcommands of CLUSTER that read the topology table (src/cluster). */
-import { raftTopology } from '../../cluster/raft-nodes.ts';
+
 import { mainPort } from '../../admin/listeners.ts';
 import { enumWord } from '../../admin/settings-table.ts';
+import { raftTopology } from '../../cluster/raft-nodes.ts';
 import { TopologyView } from '../../cluster/topology-view.ts';
 import { ERR } from '../../command-api/errors.ts';
 import type { Session } from '../../command-api/session.ts';
@@ -15,14 +16,14 @@ export function hasTopology({ server }: Session): boolean {
 
 /** The handler runs only if the server has a topology. */
 export function inCluster(handler: SessionHandler): SessionHandler {
-  return (session, args, reply) =>
-    hasTopology(session) ? handler(session, args, reply) : reply.error(ERR.NO_CLUSTER);
+  return (session, args, reply) => (hasTopology(session) ? handler(session, args, reply) : reply.error(ERR.NO_CLUSTER));
 }
 
 function viewOf({ server, nodePort, laddr, isUnixSocket, isTls }: Session): TopologyView {
   const setting = 'cluster-preferred-endpoint-type';
   const { raft, settings } = server;
-  const topology = raft === null ? server.topology.read()! : raftTopology(raft, mainPort(settings), settings.flag('tls-cluster'));
+  const topology =
+    raft === null ? server.topology.read()! : raftTopology(raft, mainPort(settings), settings.flag('tls-cluster'));
   return new TopologyView(topology, {
     // tools need a line with `myself` on the main port, too
     node: nodePort in topology.nodes ? nodePort : 0,

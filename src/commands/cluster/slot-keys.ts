@@ -1,5 +1,5 @@
 /** CLUSTER KEYSLOT, COUNTKEYSINSLOT and GETKEYSINSLOT. There is no index by slot: the last two read the keys of the slot's shard. */
-import { hasTopology } from './cluster-topology.ts';
+
 import type { CommandContext } from '../../command-api/command-context.ts';
 import { ERR } from '../../command-api/errors.ts';
 import type { Session } from '../../command-api/session.ts';
@@ -9,6 +9,7 @@ import type { Args } from '../../resp/args.ts';
 import { parseLong } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { forEachEntry, replyKey } from '../generic/keys-scan.ts';
+import { hasTopology } from './cluster-topology.ts';
 
 const numberAt = (args: Args, at: number): number => parseLong(args.buf, args.starts[at], args.ends[at]);
 const isSlot = (slot: number): boolean => slot >= 0 && slot < SLOTS;

@@ -1,7 +1,8 @@
 /** PING, ECHO, AUTH, HELLO, SELECT, RESET and QUIT. */
-import { redirectsByMoved } from '../../admin/settings-raft.ts';
+
 import { DEFAULT_USER } from '../../acl/users.ts';
 import { CLIENT_FLAG } from '../../admin/client-records.ts';
+import { redirectsByMoved } from '../../admin/settings-raft.ts';
 import { REDIS_VERSION } from '../../admin/version.ts';
 import { authenticate, WRONG_PASSWORD } from '../../command-api/authentication.ts';
 import { ERR } from '../../command-api/errors.ts';

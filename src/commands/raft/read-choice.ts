@@ -2,8 +2,8 @@
 import { ERR } from '../../command-api/errors.ts';
 import { longArgument } from '../../command-api/integer-arguments.ts';
 import type { Session } from '../../command-api/session.ts';
-import { dataAgeMs, openRegions, ownId } from '../../raft/group-view.ts';
 import { followerServes, parseToken, tokenOf } from '../../raft/follower-reads.ts';
+import { dataAgeMs, openRegions, ownId } from '../../raft/group-view.ts';
 import { type RaftWords, READ_MODE, STATUS } from '../../raft/raft-memory.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import type { RaftHandler } from './group-admin.ts';

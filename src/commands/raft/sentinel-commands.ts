@@ -77,12 +77,18 @@ const replicas = named((raft, _session, _args, reply) => {
     'master-port': leader?.port ?? 0,
   };
   const others = membersOf(raft).filter(({ id }) => id !== leader?.id);
-  replyList(others.map((member) => ({ ...nodeFields(raft, member, 'slave'), ...link })), reply);
+  replyList(
+    others.map((member) => ({ ...nodeFields(raft, member, 'slave'), ...link })),
+    reply,
+  );
 });
 
 const sentinels = named((raft, _session, _args, reply) => {
   const others = membersOf(raft).filter(({ id }) => id !== ownId(raft));
-  replyList(others.map((member) => nodeFields(raft, member, 'sentinel')), reply);
+  replyList(
+    others.map((member) => nodeFields(raft, member, 'sentinel')),
+    reply,
+  );
 });
 
 const handOver = named((_raft, session) =>

@@ -1,12 +1,12 @@
 /** REPLICAOF, ROLE and FAILOVER. */
 
-import { memberRole } from '../raft/group-admin.ts';
 import { ERR } from '../../command-api/errors.ts';
 import { longArgument } from '../../command-api/integer-arguments.ts';
 import type { Session } from '../../command-api/session.ts';
 import { FAILOVER, LINK } from '../../replication/replication-memory.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import { memberRole } from '../raft/group-admin.ts';
 
 const MOST_PORT = 65535;
 /** By LINK. */

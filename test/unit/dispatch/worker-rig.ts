@@ -149,6 +149,9 @@ export class RigClient {
       flushPushes() {},
       stream: () => true,
       unsentBytes: 0,
+      endAfterOutput() {},
+      passOn() {},
+      onOutputSent() {},
       close() {},
     };
   }

@@ -1,0 +1,192 @@
+/** Client libraries write while the leader is handed over and then killed. They must go on, and lose nothing that was acknowledged. */
+import { spawn, spawnSync } from 'node:child_process';
+import { join } from 'node:path';
+import { createInterface } from 'node:readline';
+import { Queue, Worker } from 'bullmq';
+import { Cluster, Redis } from 'ioredis';
+import { createClient, createCluster, createSentinel } from 'redis';
+import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
+import type { ServerProcess } from '../server/server-process.ts';
+import { pauseFor, within } from '../server/wait-until.ts';
+import { ClientGroup, errorLike, PATIENT } from './client-group.ts';
+import { ask, raftInfo } from './raft-group.ts';
+
+const PYTHON = '/usr/bin/python3';
+const hasRedisPy = process.env['CI'] === 'true' || spawnSync(PYTHON, ['-c', 'import redis']).status === 0;
+const group = new ClientGroup();
+/** By the key of a writer's set. */
+const acknowledged = new Map<string, string[]>();
+const endings: (() => unknown)[] = [];
+const ignore = (): void => {};
+const addressOf = ({ port }: ServerProcess) => ({ host: '127.0.0.1', port });
+
+async function endClients(): Promise<void> {
+  for (const end of endings.splice(0).reverse()) await end();
+}
+
+beforeAll(() => group.start(3, { ...PATIENT, shards: 4 }).then(ignore));
+afterEach(async () => {
+  await endClients();
+  acknowledged.clear();
+  await group.heal();
+});
+afterAll(() => group.removeAll());
+
+function write(key: string, add: (key: string, member: string) => Promise<unknown>, close: () => unknown): void {
+  const members: string[] = [];
+  let isOver = false;
+  acknowledged.set(key, members);
+  endings.push(() => {
+    isOver = true;
+    return close();
+  });
+  void (async () => {
+    for (let i = 0; !isOver; i++) {
+      await within(key, add(key, String(i)), 5000).then(() => members.push(String(i)), ignore);
+      await pauseFor(20);
+    }
+  })();
+}
+
+function writeByIoredis(key: string, client: Redis | Cluster): void {
+  client.on('error', ignore);
+  write(
+    key,
+    (set, member) => client.sadd(set, member),
+    () => client.disconnect(),
+  );
+}
+
+function writeByPython(key: string, mode: string, nodes: ServerProcess[]): void {
+  if (!hasRedisPy) return;
+  const members: string[] = [];
+  const args = [join(import.meta.dirname, 'redis-py-writer.py'), mode, key, ...nodes.map(({ port }) => String(port))];
+  const child = spawn(PYTHON, args, { stdio: ['ignore', 'pipe', 'ignore'] });
+  createInterface(child.stdout).on('line', (line) => members.push(line));
+  acknowledged.set(key, members);
+  endings.push(() => child.kill());
+}
+
+async function allGoOn(except = ''): Promise<void> {
+  const goals = [...acknowledged].map(([key, members]) => ({ key, members, goal: members.length + 5 }));
+  for (const { key, members, goal } of goals)
+    await group.until(`${key} goes on`, () => key === except || members.length >= goal);
+}
+
+async function expectNothingLost(): Promise<void> {
+  const reader = new Cluster(group.running.map(addressOf), { slotsRefreshTimeout: 30_000 }).on('error', ignore);
+  endings.push(() => reader.disconnect());
+  for (const [key, members] of acknowledged) {
+    const before = [...members];
+    expect(await reader.smembers(key), key).toEqual(expect.arrayContaining(before));
+  }
+}
+
+test('plain clients, Sentinel clients and BullMQ', async () => {
+  const [, home, next] = await group.roles();
+  const sentinels = group.nodes.map(addressOf);
+  const connection = addressOf(home);
+  writeByIoredis('ioredis', new Redis(connection));
+  writeByIoredis('ioredis sentinel', new Redis({ sentinels, name: 'mymaster', failoverDetector: true }));
+  const plain = await createClient({ socket: connection }).on('error', ignore).connect();
+  write(
+    'node-redis',
+    (key, member) => plain.sAdd(key, member),
+    () => plain.destroy(),
+  );
+  const guided = await createSentinel({ name: 'mymaster', sentinelRootNodes: sentinels }).on('error', ignore).connect();
+  write(
+    'node-redis sentinel',
+    (key, member) => guided.sAdd(key, member),
+    () => guided.destroy(),
+  );
+  writeByPython('redis-py', 'plain', [home]);
+  writeByPython('redis-py sentinel', 'sentinel', group.nodes);
+  const queue = new Queue('jobs', { connection }).on('error', ignore);
+  // a job that was taken with the reply UNKNOWN comes back as a stalled one
+  const limits = { lockDuration: 2000, stalledInterval: 500, maxStalledCount: 100, runRetryDelay: 100, concurrency: 4 };
+  const worker = new Worker('jobs', (job) => plain.sAdd('bullmq', job.name), { connection, ...limits }).on(
+    'error',
+    ignore,
+  );
+  write(
+    'bullmq',
+    (_key, member) => queue.add(member, {}, { attempts: 100 }),
+    () => Promise.all([worker.close(true), queue.close()]),
+  );
+  await allGoOn();
+  await group.moveLeaderTo(next);
+  await allGoOn();
+  await next.kill();
+  await allGoOn();
+  const jobs = [...acknowledged.get('bullmq')!];
+  acknowledged.delete('bullmq');
+  await group.until('all jobs have run', async () => (await plain.smIsMember('bullmq', jobs)).every(Boolean));
+  await expectNothingLost();
+});
+
+async function writeByClusterClients(tag: string): Promise<void> {
+  const addresses = group.nodes.map(addressOf);
+  writeByIoredis(`${tag} ioredis cluster`, new Cluster(addresses));
+  const client = await createCluster({ rootNodes: addresses.map((socket) => ({ socket })) })
+    .on('error', ignore)
+    .connect();
+  write(
+    `${tag} node-redis cluster`,
+    (key, member) => client.sAdd(key, member),
+    () => client.destroy(),
+  );
+  writeByPython(`${tag} redis-py cluster`, 'cluster', group.nodes);
+}
+
+test('cluster clients with raft-redirect moved', async () => {
+  const [, next] = await group.roles();
+  await group.configure('raft-redirect', 'moved');
+  await writeByClusterClients('one');
+  await allGoOn();
+  await group.moveLeaderTo(next);
+  await allGoOn();
+  await next.kill();
+  // node-redis 5 reads the slots again only after MOVED, with Redis Cluster too
+  await allGoOn('one node-redis cluster');
+  await expectNothingLost();
+});
+
+test('several regions: the leaders spread for cluster clients, and gather for plain ones', async () => {
+  const [, node] = await group.roles();
+  const untilLeaders = (count: number) =>
+    group.until(`${count} leaders`, async () => {
+      const info = await raftInfo(node);
+      const ids = [0, 1].map((region) => /leader_id=([1-9]\d*)/.exec(info[`raft_region${region}`] ?? '')?.[1]);
+      return !ids.includes(undefined) && new Set(ids).size === count;
+    });
+  await group.configure('raft-redirect', 'moved');
+  // in the lower and the upper half of the slots
+  for (const tag of ['{b}', '{a}']) await writeByClusterClients(tag);
+  await allGoOn();
+  await group.configure('raft-regions', 2);
+  await untilLeaders(2);
+  await allGoOn();
+  expect(await ask(node, 'CLUSTER', 'SLOTS')).toHaveLength(2);
+  await expectNothingLost();
+  await endClients();
+  await group.configure('raft-redirect', 'proxy');
+  for (const [i, one] of group.nodes.entries()) {
+    const client = await group.connect(one);
+    const replies = await client.pipeline([
+      ['INCR', 'a'],
+      ['INCR', 'b'],
+      ['MGET', 'a', 'b'],
+      ['KEYS', '[a]'],
+      ['CLIENT', 'TOKEN'],
+    ]);
+    expect(replies).toEqual([i + 1, i + 1, errorLike(/^CROSSSLOT/), ['a'], expect.stringMatching(/^0:\d+,1:\d+$/)]);
+    const reads = await client.pipeline([
+      ['CLIENT', 'CONSISTENCY', 'AFTER', String(replies[4])],
+      ['GET', 'a'],
+      ['GET', 'b'],
+    ]);
+    expect(reads).toEqual(['OK', `${i + 1}`, `${i + 1}`]);
+  }
+  await untilLeaders(1);
+});
