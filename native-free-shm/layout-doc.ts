@@ -172,6 +172,8 @@ element of a child, then 50 child handles, then 50 numbers of elements below.
 
 Latch, latch priority, doorbell, ring, heartbeats and counters: see the comment at the top of the file of that name in native-free-shm.
 Change table of a shard, 256 KiB of float64 journal positions by key hash, written only while replies can be held: src/journal/change-table.ts.
+Versions of a shard, 512 KiB of float64 counters by key hash, written only after OBJECT VERSION: src/shard/shard-versions.ts.
+Old blocks for the snapshots of connections, in the store of the copy-on-write snapshot: native-free-shm/block-versions.ts.
 Marks of the replication stream: src/replication/stream-marks.ts.
 The link of a replica to its master: src/replication/link-state.ts. Each database has a hidden twin, into which a replica loads: src/keyspace/keyspace.ts.
 Shard header and roots: src/shard/shared-memory.ts.

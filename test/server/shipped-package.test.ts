@@ -76,6 +76,7 @@ describeSkein('the package', () => {
         'LICENSE',
         'README.md',
         'REPLICATION.md',
+        'TRANSACTIONS.md',
         'TUNING.md',
       ],
       ...['dist', 'package.json', 'skein.conf'],

@@ -196,3 +196,26 @@ test('one version never stands for two values of a key', () => {
   }
   expect(repeats).toBeGreaterThan(values.size);
 });
+
+test.each(['CLIENT ONCE', 'CLIENT SNAPSHOT'])('with %s, writes do what they do without it', (mode) => {
+  const [plain, moded] = [rigWith(true).caller(), rigWith(true).caller()];
+  const isWrite = (words: Words) =>
+    commandOf(words)?.isWrite &&
+    commandOf(words)!.arityFits(words.length) &&
+    !/^(FLUSH|SWAPDB|FUNCTION|SORT)/i.test(words[0]);
+  for (const [i, words] of ROUND_COMMANDS.flat().filter(isWrite).entries()) {
+    const wanted = plain.raw(words).toString('latin1');
+    const message = `${words.join(' ')}\n${REPLAY}`;
+    if (mode === 'CLIENT SNAPSHOT') {
+      moded.line('CLIENT SNAPSHOT ON; MULTI');
+      moded.raw(words);
+      expect(moded.raw(['EXEC']).toString('latin1'), message).toBe(`*1\r\n${wanted}`);
+      continue;
+    }
+    for (let attempt = 0; attempt < 2; attempt++) {
+      moded.call('CLIENT', 'ONCE', 's', i + 1);
+      expect(moded.raw(words).toString('latin1'), message).toBe(wanted);
+    }
+  }
+  compare(moded, remember(plain, [['DBSIZE']]));
+});

@@ -86,11 +86,11 @@ export class OnceRecord {
     return this.hasRoom(SLACK_BYTES) ? null : ERR.OOM;
   }
 
-  /** After the request. Its reply begins at `start`. `isWhole`: no part of it comes later from another thread. */
-  store(reply: ReplyWriter, start: number, isWhole: boolean): void {
+  /** After the request. Its reply begins at `start`. */
+  store(reply: ReplyWriter, start: number, mayKeep: boolean): void {
     const { ctx, ks, db, key } = this;
     const bytes = reply.pos - start + ctx.large.pinnedBytes;
-    const isKept = isWhole && bytes <= MOST_REPLY_BYTES && this.hasRoom(bytes);
+    const isKept = mayKeep && bytes <= MOST_REPLY_BYTES && this.hasRoom(bytes);
     if (isKept && ctx.large.active) ctx.large.finish(reply);
     const head = Buffer.from(`${this.number} ${this.digest} ${reply.resp} `);
     const value = Buffer.concat([head, isKept ? reply.buf.subarray(start, reply.pos) : REPLY_NOT_KEPT]);

@@ -180,13 +180,15 @@ export class SessionModes {
     return true;
   }
 
-  /** After the request, whose reply begins at `mark`. `isWhole`: see OnceRecord.store. */
+  /** After the request, whose reply begins at `mark`. `isWhole`: no part of it comes later from another thread. */
   finish(reply: ReplyWriter, mark: number, isWhole = true): void {
     const { once, executor } = this;
     this.args = null;
     if (once === null) return;
+    // a user who may read all keys must not find the reply of CONFIG GET in one
+    const hasSecrets = this.session.multi?.commands.some(({ flagBits }) => (flagBits & FLAG.admin) !== 0);
     try {
-      once.store(reply, mark, isWhole);
+      once.store(reply, mark, isWhole && !hasSecrets);
     } catch (error) {
       executor.poison(error);
     }
