@@ -63,7 +63,7 @@ export async function runDeposal(group: RaftGroup, start: Partial<StartOptions> 
     await ask(leader, 'MSET', 'kept', 'old', 'quiet', 'old');
     await ask(leader, 'RPUSH', 'list', 'x');
     const committed = await dataOf(leader);
-    await Promise.all([group.add(), group.add()]);
+    await Promise.all([1, 2].map(() => group.add({ ...options, workers: 1 })));
     await group.untilVoters(3);
     await group.untilApplied();
     if (await checkHeldOutput(group, leader)) return checkRebuild(group, leader, committed);
