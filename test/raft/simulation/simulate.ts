@@ -10,7 +10,7 @@ import { MODEL_PARTS } from './model-database.ts';
 import { Coverage, runSeed } from './simulation-run.ts';
 
 const { RAFT_SEED, RAFT_SEEDS, RAFT_SECONDS, RAFT_TRACE } = process.env;
-const parts = MODEL_PARTS;
+const parts = process.argv[2] === 'real' ? (await import('./real-database.ts')).REAL_PARTS : MODEL_PARTS;
 const first = Number(RAFT_SEED ?? Date.now() % 1e9);
 const seeds = Number(RAFT_SEEDS ?? Infinity);
 const endMs = performance.now() + 1000 * Number(RAFT_SECONDS ?? (RAFT_SEEDS ? Infinity : 60));

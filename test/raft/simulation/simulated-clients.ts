@@ -19,6 +19,8 @@ const MAX_ATTEMPTS = 8;
 const WRITES_PER_KEY = 12;
 const READ_MODES: readonly ReadMode[] = ['log', 'index', 'index', 'lease', 'lease', 'stale', 'stale'];
 
+/** By shard, because a session belongs to one region: the last request of a session that is known to have begun. */
+type Sessions = { session: number; sequence: number }[];
 type Call = Operation<Request, number>;
 
 const REGISTER: Model<number, Request, number> = {
@@ -46,7 +48,7 @@ export class SimulatedClients {
   }
 
   start(count: number): void {
-    for (let session = 1; session <= count; session++) this.runClient(session, 1);
+    for (let i = 0; i < count; i++) this.runClient([]);
     this.active = count;
   }
 
@@ -91,16 +93,17 @@ export class SimulatedClients {
     return this.keyOf(shard);
   }
 
-  private runClient(session: number, sequence: number): void {
+  private runClient(sessions: Sessions): void {
     const { time } = this.group;
     if (this.isStopping) {
       this.active--;
       return;
     }
-    const request = this.drawRequest(session, sequence);
-    const nextSequence = request.kind === 'incr' ? sequence + 1 : sequence;
-    const goOn = () => time.after(time.between(0, 40), () => this.runClient(session, nextSequence));
+    const request = this.drawRequest(sessions);
+    const goOn = () => time.after(time.between(0, 40), () => this.runClient(sessions));
     this.call(request, null, (reply, call) => {
+      if (request.kind === 'incr' && (typeof reply === 'object' || request.sequence > 1))
+        sessions[shardOfKey(request.key)] = request;
       if (typeof reply !== 'object' || request.kind !== 'set' || time.chance(0.5)) return goOn();
       time.after(time.between(0, 30), () =>
         this.call({ kind: 'get', key: request.key, mode: reply.token }, call, goOn),
@@ -108,11 +111,13 @@ export class SimulatedClients {
     });
   }
 
-  private drawRequest(session: number, sequence: number): Request {
+  private drawRequest(sessions: Sessions): Request {
     const { time } = this.group;
     const shard = time.below(SHARDS);
     if (time.chance(0.6)) return { kind: 'get', key: this.keyOf(shard), mode: time.pick(READ_MODES) };
-    return time.chance(0.5) ? this.newWrite(shard) : { kind: 'incr', key: this.keyToWrite(shard), session, sequence };
+    if (time.chance(0.5)) return this.newWrite(shard);
+    const { session, sequence } = sessions[shard] ?? { session: ++this.calls, sequence: 0 };
+    return { kind: 'incr', key: this.keyToWrite(shard), session, sequence: sequence + 1 };
   }
 
   /**

@@ -24,8 +24,8 @@ export class SimulatedProcess implements RegionHost {
   pausedUntilMs = 0;
   /** It crashes in the middle of its work, after this many more steps of the disk. */
   stepsToCrash = Infinity;
-  private readonly clockRate: number;
-  private readonly clockOriginMs: number;
+  private clockRate: number;
+  private clockOriginMs: number;
   private readonly deferred: (() => void)[] = [];
 
   constructor(group: SimulatedGroup, id: NodeId, disk: Disk) {
@@ -69,7 +69,12 @@ export class SimulatedProcess implements RegionHost {
     if (!this.isUp) return;
     const pauseMs = this.pausedUntilMs - this.time.nowMs;
     if (pauseMs > 0) return this.after(pauseMs + this.time.random(), event);
-    event();
+    try {
+      event();
+    } catch (error) {
+      // after a crash in the middle of an event, the rest of it finds no disk
+      if (this.isUp) throw error;
+    }
     for (let turns = 0; this.deferred.length > 0 && this.isUp; turns++) {
       if (turns > MAX_TURNS_AT_ONCE) throw new Error(`node ${this.id} spins`);
       this.deferred.shift()!();
@@ -90,6 +95,11 @@ export class SimulatedProcess implements RegionHost {
 
   nowMs(): number {
     return this.clockOriginMs + this.time.nowMs * this.clockRate;
+  }
+
+  setClockRate(rate: number): void {
+    this.clockOriginMs = this.nowMs() - this.time.nowMs * rate;
+    this.clockRate = rate;
   }
 
   random(): number {

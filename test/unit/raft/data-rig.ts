@@ -14,17 +14,26 @@ import { WorkerRig } from '../dispatch/worker-rig.ts';
 export const ALL = { first: 0, end: 2 };
 
 export class DataRig {
-  readonly memory = createJournalMemory(ALL.end, { feedsRounds: true, blockBytes: 4096, chainBytes: 1 << 23 });
-  readonly journals = [0, 1].map((shard) => new Journal(this.memory, shard, systemFiles));
-  readonly rig = new WorkerRig({ shards: ALL.end, hasRaft: true, journals: () => this.journals });
-  readonly worker = this.rig.workers[0];
-  readonly raft = this.worker.access.raft!;
-  readonly client = this.worker.connect();
-  readonly cutter = new RoundCutter(this.memory, ALL);
-  private readonly applier = new RoundApplier(this.replayExecutor());
+  readonly memory;
+  readonly journals: Journal[];
+  readonly rig;
+  readonly worker;
+  readonly raft;
+  readonly client;
+  readonly cutter;
+  private readonly applier: RoundApplier;
   private index = 0;
 
-  constructor(mode: number) {
+  constructor(mode: number, shards = ALL.end) {
+    const memory = createJournalMemory(shards, { feedsRounds: true, blockBytes: 4096, chainBytes: 1 << 23 });
+    this.memory = memory;
+    this.journals = Array.from({ length: shards }, (_, shard) => new Journal(memory, shard, systemFiles));
+    this.rig = new WorkerRig({ shards, hasRaft: true, journals: () => this.journals });
+    this.worker = this.rig.workers[0];
+    this.raft = this.worker.access.raft!;
+    this.client = this.worker.connect();
+    this.cutter = new RoundCutter(memory, { first: 0, end: shards });
+    this.applier = new RoundApplier(this.replayExecutor());
     Object.assign(this.worker.server, { journals: this.journals, databases: this.rig.shared.databases });
     this.worker.executor.ctx.keyChanges.isOn = true;
     this.setMode(mode);

@@ -1,0 +1,268 @@
+/** Stories for the driver that chance seldom tells. Each begins with three calm nodes, of which node 1 leads, and ends with equal data. */
+import assert from 'node:assert/strict';
+import type { NodeId } from '../../../src/raft/core/raft-types.ts';
+import type { Region } from '../../../src/raft/region.ts';
+import type { Done } from '../../../src/raft/region-ports.ts';
+import { CALM } from './conditions.ts';
+import { SimulatedGroup } from './simulated-group.ts';
+import { type NodeParts, type ReadMode, type Reply, type Request, TIMING } from './simulation-parts.ts';
+import { VirtualTime } from './virtual-time.ts';
+
+type Outcome = number | 'refused' | 'unknown';
+
+const outcomeOf = (reply: Reply): Outcome => (typeof reply === 'object' ? reply.value : reply);
+const set = (key: number, value: number): Request => ({ kind: 'set', key, value });
+const get = (key: number, mode: ReadMode = 'index'): Request => ({ kind: 'get', key, mode });
+const incr = (sequence: number): Request => ({ kind: 'incr', key: 0, session: 1, sequence });
+
+class StoryGroup extends SimulatedGroup {
+  region(id: NodeId, number = 0): Region {
+    return this.node(id).regions.get(number)!;
+  }
+
+  /** Begins something at a node. The returned function waits for its result. */
+  begin<T>(id: NodeId, action: (done: (result: T) => void) => void): () => T {
+    const results: T[] = [];
+    this.node(id).run(() => action((result) => results.push(result)));
+    return () => {
+      this.until(`an answer of node ${id}`, () => results.length > 0);
+      return results[0];
+    };
+  }
+
+  send(id: NodeId, request: Request): () => Outcome {
+    return this.begin(id, (done) => this.node(id).database.execute(request, (reply) => done(outcomeOf(reply))));
+  }
+
+  ask(id: NodeId, request: Request): Outcome {
+    return this.send(id, request)();
+  }
+
+  /** Returns the message of the error, or 'ok'. */
+  order(id: NodeId, action: (region: Region, done: Done) => void): string {
+    return this.begin<Error | null>(id, (done) => action(this.region(id), done))()?.message ?? 'ok';
+  }
+
+  takeOver(id: NodeId): void {
+    assert.equal(this.order(id, (region, done) => region.takeOver(done)), 'ok');
+  }
+
+  saveSnapshot(id: NodeId): void {
+    assert.equal(this.order(id, (region, done) => region.saveSnapshot(done)), 'ok');
+  }
+
+  successor(region = 0): NodeId {
+    this.until('another leader than node 1', () => (this.leader(region)?.id ?? 1) !== 1);
+    return this.leader(region)!.id;
+  }
+
+  /** Node 1 gets a write in each of the next milliseconds. */
+  keepWriting(count: number): Outcome[] {
+    const outcomes: Outcome[] = [];
+    const node = this.node(1);
+    for (let i = 0; i < count; i++)
+      node.after(i, () => node.database.execute(set(i, i), (reply) => outcomes.push(outcomeOf(reply))));
+    return outcomes;
+  }
+
+  assertNoneInDoubt(outcomes: Outcome[], count: number): void {
+    this.until('all answers', () => outcomes.length === count);
+    assert.ok(outcomes.includes(0) && outcomes.includes('refused'), 'the writes have missed the change');
+    assert.ok(!outcomes.includes('unknown'), 'a write is in doubt');
+    assert.equal(this.countNotes('loaded again'), 0);
+  }
+}
+
+export const STORIES = {
+  'a snapshot with uncommitted writes never counts'(group) {
+    group.ask(1, set(0, 1));
+    group.network.isolate(1);
+    group.send(1, set(0, 2));
+    const saved = group.begin(1, (done) => group.region(1).saveSnapshot(done));
+    group.ask(group.successor(), set(1, 3));
+    group.network.heal();
+    saved();
+    group.restart(1);
+    group.takeOver(1);
+    assert.equal(group.ask(1, get(0)), 1, 'a write that was never committed came back');
+  },
+
+  'a deposed leader shows nothing of its uncommitted writes'(group) {
+    group.ask(1, set(0, 1));
+    group.network.isolate(1);
+    const [write, read, otherRead] = [set(0, 2), get(0, 'lease'), get(4, 'lease')].map((one) => group.send(1, one));
+    assert.equal(write(), 'unknown', 'a write was answered without a majority');
+    assert.equal(read(), 'refused', 'a read showed an uncommitted write');
+    assert.equal(otherRead(), 0);
+    group.successor();
+    group.network.heal();
+    group.takeOver(1);
+    assert.equal(group.ask(1, get(0)), 1, 'memory kept an uncommitted write');
+  },
+
+  'a leader that wakes from a pause has no lease'(group) {
+    const old = group.node(1);
+    group.ask(1, set(0, 1));
+    group.network.isolate(1);
+    old.pausedUntilMs = group.time.nowMs + 10 * TIMING.electionMs;
+    group.ask(group.successor(), set(0, 2));
+    // the read comes before the driver's next tick
+    old.pausedUntilMs = 0;
+    assert.equal(group.ask(1, get(0, 'lease')), 'refused', 'a stale read');
+    group.network.heal();
+  },
+
+  // the invariants compare each election with the leases of the others
+  'a lease on a slow clock ends before fast clocks elect'(group) {
+    group.conditions.latencyMs = 0.1;
+    for (const node of group.nodes) node.setClockRate(node.id === 1 ? 1 - TIMING.drift : 1 + TIMING.drift);
+    for (let i = 0; i < 200; i++) {
+      group.ask(1, get(0));
+      group.network.isolate(1);
+      group.successor();
+      group.network.heal();
+      group.converge();
+      group.takeOver(1);
+    }
+  },
+
+  'a session outlives its leader'(group) {
+    assert.deepEqual([group.ask(1, incr(1)), group.ask(1, incr(2))], [1, 2]);
+    assert.equal(group.ask(1, incr(1)), 'refused', 'a late request ran again');
+    group.takeOver(2);
+    assert.equal(group.ask(2, incr(2)), 2, 'the next leader does not know the session');
+    assert.equal(group.ask(2, get(0)), 2);
+  },
+
+  'a node that loads keeps acknowledging'(group) {
+    group.node(3).crash();
+    group.conditions.workMs = 2000;
+    group.restart(2);
+    assert.equal(group.ask(1, set(0, 1)), 1);
+    assert.equal(group.region(2).status.applied, 0);
+    group.conditions.workMs = CALM.workMs;
+    group.restart(3);
+  },
+
+  'a hand-over leaves no write in doubt'(group) {
+    const outcomes = group.keepWriting(300);
+    group.takeOver(2);
+    group.assertNoneInDoubt(outcomes, 300);
+  },
+
+  'a hand-over to a lost node ends, and writes go on'(group) {
+    group.network.isolate(2);
+    assert.match(group.order(1, (region, done) => region.handOver(2, done)), /in time/);
+    group.until('writes', () => group.ask(1, set(0, 1)) === 1);
+    group.network.heal();
+  },
+
+  'the removal of the leader leaves no write in doubt'(group) {
+    const outcomes = group.keepWriting(100);
+    assert.equal(group.order(1, (region, done) => region.removeMember(1, done)), 'ok');
+    group.assertNoneInDoubt(outcomes, 100);
+    group.successor();
+    assert.equal(group.members().length, 2);
+  },
+
+  'a removal that would stop the group is refused'(group) {
+    const remove = (id: NodeId) => group.order(1, (region, done) => region.removeMember(id, done));
+    group.node(3).crash();
+    group.time.pass(2 * TIMING.electionMs);
+    assert.match(remove(2), /too few/);
+    assert.match(remove(9), /not a member/);
+    assert.deepEqual([remove(3), remove(2)], ['ok', 'ok']);
+    assert.match(remove(1), /last voter/);
+  },
+
+  'a leader with a full disk hands over, and returns when there is space'(group) {
+    group.node(1).disk.state = 'full';
+    const outcomes = group.keepWriting(100);
+    group.successor();
+    group.assertNoneInDoubt(outcomes, 100);
+    group.node(1).disk.state = 'ok';
+  },
+
+  'a failed disk stays failed until the restart'(group) {
+    group.node(2).disk.state = 'failed';
+    group.ask(1, set(0, 1));
+    group.node(2).disk.state = 'ok';
+    group.time.pass(5 * TIMING.electionMs);
+    group.node(3).crash();
+    assert.equal(group.ask(1, set(0, 2)), 'unknown');
+    group.restart(2);
+    group.restart(3);
+  },
+
+  'writes share rounds, and memory keeps few rounds for a lost follower'(group) {
+    const { log } = group.region(1).core;
+    group.node(3).crash();
+    group.conditions.syncMs = 4;
+    const outcomes = group.keepWriting(4000);
+    group.until('all answers', () => outcomes.length === 4000);
+    assert.ok(log.lastIndex < 2000 && log.recentBytes <= 4 * CALM.batchBytes);
+    group.restart(3);
+  },
+
+  'a split sends no data and leaves no write in doubt'(group) {
+    group.saveSnapshot(1);
+    const outcomes = group.keepWriting(300);
+    group.conditions.gathersLeaders = false;
+    group.wantedRegions = 4;
+    group.assertNoneInDoubt(outcomes, 300);
+    const leaders = () => [0, 1, 2, 3].map((region) => group.leader(region)?.id).join();
+    group.until('the leaders to spread', () => leaders() === '1,2,3,1');
+    group.conditions.gathersLeaders = true;
+    group.until('the leaders to gather', () => leaders() === '1,1,1,1');
+    assert.equal(group.countNotes('sends the snapshot'), 0);
+  },
+
+  'a snapshot tells a node of the splits that it has missed'(group) {
+    group.node(3).crash();
+    for (const key of [0, 1, 2, 3]) group.ask(1, set(key, 7));
+    group.wantedRegions = 4;
+    group.until('four regions', () => [0, 1, 2, 3].every((region) => group.leader(region)));
+    group.saveSnapshot(1);
+    group.restart(3);
+    group.join();
+    group.until('two installations', () => group.countNotes('installed') === 2);
+  },
+
+  'a new region outlives the only node that has made it'(group) {
+    group.ask(1, set(3, 7));
+    group.converge();
+    group.network.isolate(3);
+    group.network.silenced.add(1);
+    group.wantedRegions = 2;
+    // node 2 stores the split, but does not hear of its commit
+    const { log } = group.region(2).core;
+    for (const before = log.lastIndex; log.lastIndex === before; ) group.time.pass(0.1);
+    group.network.cut(1, 2);
+    group.until('the split', () => group.region(1, 1) !== undefined);
+    group.node(2).crash();
+    // a snapshot of region 0 would now replace the logs of nodes 2 and 3, and lacks the key
+    group.begin(1, (done) => group.region(1).saveSnapshot(done));
+    group.time.pass(50);
+    group.network.heal();
+    group.network.silenced.add(1);
+    group.until('a write', () => group.ask(1, set(0, 1)) === 1);
+    group.begin(1, (done) => group.region(1).saveSnapshot(done));
+    group.time.pass(50);
+    group.restart(2);
+    group.until('node 2 to learn of the split', () => group.region(2, 1) !== undefined);
+    group.node(1).crash();
+    group.network.heal();
+    group.until('the key', () => group.ask(group.successor(1), get(3)) === 7);
+    group.restart(1);
+  },
+} satisfies Record<string, (group: StoryGroup) => void>;
+
+export type StoryName = keyof typeof STORIES;
+
+export function tellStory(name: StoryName, parts: NodeParts): void {
+  const group = new StoryGroup(new VirtualTime(1), { ...CALM }, parts);
+  group.form();
+  group.converge();
+  STORIES[name](group);
+  group.converge();
+}
