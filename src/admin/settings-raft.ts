@@ -57,7 +57,7 @@ export const RAFT_SETTINGS = [
     1,
     1,
     64,
-    'Leaders split regions until there are this many. Each has its own shards and log.',
+    'Regions split until there are this many, and never merge. One voter with this setting is enough.',
     ANY_TIME,
   ),
   choice(

@@ -96,7 +96,7 @@ export class RegionGate {
 
   private serves(region: RegionWords, session: Session, flags: number): boolean {
     if (region.mode === MODE.leading) return true;
-    return (flags & CHANGING_FLAGS) === 0 && followerServes(region, session, session.server.steadyMs());
+    return (flags & CHANGING_FLAGS) === 0 && followerServes(this.raft, region, session, session.server.steadyMs());
   }
 
   private regionOfTransaction({ multi, watched }: Session): number {

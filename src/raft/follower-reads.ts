@@ -1,6 +1,6 @@
 /** When a follower may serve a read. A token names a commit index for each region: `0:17,1:4`. */
-import { MODE, READ_MODE, type RegionWords, STATUS } from './raft-memory.ts';
-import { parentOfRegion } from './region-layout.ts';
+import { MODE, READ_MODE, type RaftWords, type RegionWords, STATUS } from './raft-memory.ts';
+import { firstShardOf, parentOfRegion } from './region-layout.ts';
 
 /** The choice of a connection. Session describes the fields. */
 export interface ReadChoice {
@@ -36,8 +36,15 @@ function indexIn(token: string, region: number): number {
   return lastIndexes[region] ?? (region === 0 ? 0 : indexIn(token, parentOfRegion(region)));
 }
 
-export function followerServes({ mode, status, number }: RegionWords, choice: ReadChoice, steadyMs: number): boolean {
+/** The last token names a region whose shards this node still counts to `region`. */
+function lacksSplit({ regionOfShard }: RaftWords, region: number): boolean {
+  for (let other = region + 1; other < lastIndexes.length; other++)
+    if (lastIndexes[other] > 0 && regionOfShard[firstShardOf(other, regionOfShard.length)] === region) return true;
+  return false;
+}
+
+export function followerServes(raft: RaftWords, { mode, status, number }: RegionWords, choice: ReadChoice, steadyMs: number): boolean {
   if (mode !== MODE.following) return false;
-  if (choice.readMode === READ_MODE.after) return status[STATUS.applied] >= indexIn(choice.afterToken, number);
+  if (choice.readMode === READ_MODE.after) return status[STATUS.applied] >= indexIn(choice.afterToken, number) && !lacksSplit(raft, number);
   return choice.readMode === READ_MODE.stale && steadyMs - status[STATUS.freshAtMs] <= choice.staleMs;
 }

@@ -1,9 +1,10 @@
 /** The driver of one region: it joins the core to store, peers and data. Events only change the core; a turn then does all that follows. */
 import type { FollowerProgress } from './core/follower-progress.ts';
 import type { Leadership } from './core/leadership.ts';
-import { isVoter } from './core/members.ts';
+import { isVoter, memberOf } from './core/members.ts';
 import { RaftCore } from './core/raft-core.ts';
 import {
+  type Members,
   type Message,
   NOBODY,
   type NodeAddress,
@@ -19,7 +20,7 @@ import { ReadConfirmations } from './driver/read-confirmations.ts';
 import { RegionSnapshots } from './driver/region-snapshots.ts';
 import { restoreLog } from './driver/restore-log.ts';
 import { StatusPublisher } from './driver/status-publisher.ts';
-import { firstShardOf, nextChildOf } from './region-layout.ts';
+import { firstShardOf, nextChildOf, parentOfRegion } from './region-layout.ts';
 import type { Done, Peers, RegionData, RegionHost, RegionStatus, RegionStore } from './region-ports.ts';
 
 const BATCH_BYTES = 1 << 20;
@@ -29,8 +30,8 @@ const TAKE_OVER_ELECTIONS = 10;
 
 /** The other regions of the node. */
 export interface RegionFamily {
+  readonly all: readonly Region[];
   add(region: Region): void;
-  childrenOf(region: number): Region[];
 }
 
 export class Region implements DriverContext {
@@ -85,16 +86,32 @@ export class Region implements DriverContext {
     return this.driver.serves && this.tasks.isIdle && this.isSettled;
   }
 
-  /** Up to then a majority may have the new region's data only in this region's files, so no snapshot may replace them. */
+  /** Until a new region has committed, most nodes may have its data only in this region's files. No snapshot may replace them. */
   get isSettled(): boolean {
     if (this.driver.applied <= this.birthIndex) return false;
-    return this.family.childrenOf(this.number).every((child) => child.core.log.committed > child.birthIndex);
+    const children = this.family.all.filter(({ number }) => number > 0 && parentOfRegion(number) === this.number);
+    return children.every((child) => child.core.log.committed > child.birthIndex);
+  }
+
+  get wantsSplit(): boolean {
+    return this.nextChild < this.host.wantedRegions();
   }
 
   /** The log up to here is inherited. Infinity while this node lacks a part of that. */
   private get birthIndex(): number {
     const hasOwnSnapshot = this.store.snapshot?.head.shards.first === this.shards.first;
     return this.number === 0 || hasOwnSnapshot ? 0 : this.writer.splitIndex;
+  }
+
+  membersOfDependents(): Members[] | null {
+    if (this.number > 0) return [];
+    const others = this.family.all.slice(1);
+    const hasFollowed = (other: Region): boolean => {
+      const { members, membersIndex, committed } = other.core.log;
+      const hasNoSurplus = members.nodes.every(({ id }) => memberOf(this.core.log.members, id));
+      return hasNoSurplus && membersIndex <= committed && other.isFresh(this.host.nowMs());
+    };
+    return others.every(hasFollowed) ? others.map((other) => other.core.log.members) : null;
   }
 
   /** Empty unless this node leads. */
@@ -257,7 +274,7 @@ export class Region implements DriverContext {
       this.handOver(NOBODY, () => {
         if (this.core.leadership === leadership) this.core.stepDown(this.host.nowMs());
       });
-    } else if (applicant !== NOBODY) this.handOver(applicant, this.reportFailure(`hand over to node ${applicant}`));
+    } else if (applicant !== NOBODY && !this.wantsSplit) this.handOver(applicant, this.reportFailure(`hand over to node ${applicant}`));
     else if (learner !== NOBODY && this.isReadyForTask)
       this.tasks.promote(learner, this.reportFailure(`make node ${learner} a voter`));
   }

@@ -1,8 +1,8 @@
 /** All regions of a node. Region 0 sets the members and the places of the leaders; the others follow it. */
 import { memberOf, votersOf } from './core/members.ts';
-import { type Member, NOBODY, type NodeId } from './core/raft-types.ts';
+import { type Member, NOBODY } from './core/raft-types.ts';
 import { Region, type RegionFamily } from './region.ts';
-import { parentOfRegion, shardsOfRegion } from './region-layout.ts';
+import { shardsOfRegion } from './region-layout.ts';
 import type { RegionHost } from './region-ports.ts';
 
 /** A split or a hand-over pauses writes, so one that fails is repeated only after this many election timeouts. */
@@ -38,10 +38,6 @@ export class Regions implements RegionFamily {
     region.tick();
   }
 
-  childrenOf(parent: number): Region[] {
-    return this.all.filter(({ number }) => number > 0 && parentOfRegion(number) === parent);
-  }
-
   /** Several times per heartbeat. */
   tick(): void {
     const nowMs = this.host.nowMs();
@@ -74,23 +70,26 @@ export class Regions implements RegionFamily {
   }
 
   private arrange(region: Region, nowMs: number): void {
-    const first = this.all[0];
-    if (region.nextChild < this.host.wantedRegions() && region.isReadyForTask) {
-      region.split(this.delayOnFailure(region, 'split'));
-    } else if (region !== first && first.isFresh(nowMs)) {
-      if (region.isReadyForTask) this.copyMembers(region);
-      else if (region.core.role === 'follower' && region.isFresh(nowMs) && this.wantedLeader(region) === this.host.id) {
-        region.core.askForTransfer();
-        this.delay(region);
-      }
+    const followsFirst = region.number > 0 && this.all[0].isFresh(nowMs);
+    if (region.core.role === 'leader') {
+      if (region.wantsSplit && region.isReadyForTask) region.split(this.delayOnFailure(region, 'split'));
+      else if (followsFirst && region.isReadyForTask) this.copyMembers(region);
+    } else if ((region.wantsSplit || (followsFirst && this.shouldLead(region))) && region.isFresh(nowMs)) {
+      // also for a split, so that it is enough to set the number of regions on one node
+      region.core.askForTransfer();
+      this.delay(region);
     }
   }
 
-  private wantedLeader(region: Region): NodeId {
+  private shouldLead(region: Region): boolean {
+    const { id } = this.host;
     const { leader, members } = this.all[0].status;
-    if (leader === NOBODY || this.host.gathersLeaders()) return leader;
+    if (leader === NOBODY || region.core.leader === NOBODY || !memberOf(members, id)) return false;
+    // a removed node no longer hears of region 0, so it cannot follow it
+    if (!memberOf(members, region.core.leader)) return true;
+    if (this.host.gathersLeaders()) return leader === id;
     const voters = votersOf(members);
-    return voters[(voters.indexOf(leader) + region.number) % voters.length];
+    return voters[(voters.indexOf(leader) + region.number) % voters.length] === id;
   }
 
   /** Makes one step towards the committed members of region 0. Each region promotes its learners itself. */

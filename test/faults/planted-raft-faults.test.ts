@@ -45,7 +45,7 @@ name: "a deposed leader keeps what it did", file: DATA, text: "this.needsLoad = 
 {
 name: "the lease counts from the answer", file: LEADER, text: "follower.heardAtMs = nowMs;", replacement: "follower.heardAtMs = nowMs; this.sentAtMs.fill(nowMs);", check: ["transcript", "lease-from-sending"], finding: /90.5 ms left/ },
 {
-name: "an answer to an older message confirms a read", file: LEADER, text: "return this.number + 1;", replacement: "return this.number;", check: SEEDS, finding: /not linearizable/ },
+name: "an answer to an older message confirms a read", file: LEADER, text: "return this.number + 1;", replacement: "return this.number;", check: ['story', 'a leader that wakes from a pause has no lease'], finding: /a stale read/ },
 {
 name: "the lease outlives TimeoutNow", file: LEADER, text: "this.hasLease = false; // for the rest", replacement: "// for the rest", check: SEEDS, finding: /during the lease/ },
 {

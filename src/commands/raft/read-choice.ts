@@ -14,7 +14,7 @@ const MODE_NAMES = Object.keys(READ_MODE);
 function replyChoice(raft: RaftWords, session: Session, reply: ReplyWriter): void {
   const { settings, steadyMs } = session.server;
   const [region] = raft.regions;
-  const isHere = followerServes(region, session, steadyMs());
+  const isHere = followerServes(raft, region, session, steadyMs());
   reply.map(3);
   reply.bulkText('mode');
   reply.bulkText(session.readMode === READ_MODE.standard ? settings.text('raft-reads') : MODE_NAMES[session.readMode]);

@@ -1,5 +1,5 @@
 import type { RaftCore } from '../core/raft-core.ts';
-import type { ShardRange } from '../core/raft-types.ts';
+import type { Members, ShardRange } from '../core/raft-types.ts';
 import type { RegionHost, RegionPorts } from '../region-ports.ts';
 
 /** What the parts of a driver see of their region. */
@@ -13,6 +13,8 @@ export interface DriverContext extends RegionPorts {
   readonly nextChild: number;
   /** This region and those that split off from it have each committed a round of their own. */
   readonly isSettled: boolean;
+  /** The members of the regions that copy this one's. Null until they have all followed its last removal. */
+  membersOfDependents(): Members[] | null;
   /** Asks for another turn. */
   wake(): void;
   publish(): void;

@@ -128,8 +128,11 @@ export class LeaderTasks {
     if (!memberOf(core.log.members, id)) return 'the node is not a member';
     const rest = withoutMember(core.log.members, id);
     if (votersOf(rest).length === 0) return 'the last voter cannot be removed';
-    if (!hasMajority(rest, (voter) => leadership.isReachable(voter, host.nowMs())))
-      return 'too few of the remaining voters are reachable';
+    let dependents: Members[] | null = null;
+    yield () => (dependents = this.region.membersOfDependents()) !== null;
+    const goesOn = (members: Members): boolean =>
+      hasMajority(withoutMember(members, id), (voter) => leadership.isReachable(voter, host.nowMs()));
+    if (![rest, ...dependents!].every(goesOn)) return 'too few of the remaining voters are reachable';
     if (id === core.id) yield this.drain(leadership);
     yield* this.changeMembers(leadership, () => rest);
     if (id === core.id) yield () => !this.leads(leadership);

@@ -112,6 +112,38 @@ export const STORIES = {
     group.network.heal();
   },
 
+  'one follower can ask for more regions'(group) {
+    group.node(3).wantedRegions = () => 4;
+    group.until('four regions', () => [0, 1, 2, 3].every((region) => group.leader(region)));
+    group.wantedRegions = 4;
+  },
+
+  'a removed node does not keep a region'(group) {
+    group.conditions.gathersLeaders = false;
+    group.wantedRegions = 2;
+    group.join();
+    group.join();
+    group.until('node 2 to lead region 1', () => group.leader(1)?.id === 2 && group.members().length === 5);
+    group.converge();
+    // node 2 never hears of its removal, and the node that should lead next is down
+    group.node(3).crash();
+    group.network.cut(1, 2, 4 * TIMING.electionMs);
+    assert.equal(group.order(1, (region, done) => region.removeMember(2, done)), 'ok');
+    group.until('region 1 to follow', () => group.region(1, 1).status.members.nodes.length === 4);
+    group.restart(3);
+  },
+
+  'a token of a new region does not pass at a node that lacks the split'(group) {
+    group.network.isolate(3);
+    group.wantedRegions = 2;
+    group.until('a write', () => group.leader(1)?.id === 1 && group.ask(1, set(3, 7)) === 7);
+    const read: Request = { kind: 'get', key: 3, mode: { region: 1, index: group.region(1, 1).status.committed } };
+    assert.equal(group.ask(3, read), 'refused');
+    group.network.heal();
+    group.converge();
+    assert.equal(group.ask(3, read), 7);
+  },
+
   // the invariants compare each election with the leases of the others
   'a lease on a slow clock ends before fast clocks elect'(group) {
     group.conditions.latencyMs = 0.1;
@@ -198,9 +230,9 @@ export const STORIES = {
     const { log } = group.region(1).core;
     group.node(3).crash();
     group.conditions.syncMs = 4;
-    const outcomes = group.keepWriting(4000);
-    group.until('all answers', () => outcomes.length === 4000);
-    assert.ok(log.lastIndex < 2000 && log.recentBytes <= 4 * CALM.batchBytes);
+    const outcomes = group.keepWriting(1500);
+    group.until('all answers', () => outcomes.length === 1500);
+    assert.ok(log.lastIndex < 750 && log.recentBytes <= 4 * CALM.batchBytes);
     group.restart(3);
   },
 

@@ -29,8 +29,10 @@ const FAULTS: Record<string, Fault> = {
     const side = new Set(nodes.filter(() => time.chance(0.5)));
     for (const a of nodes) for (const b of nodes) if (side.has(a) !== side.has(b)) network.cut(a.id, b.id, ms);
   },
-  pause({ time }, node, ms) {
+  pause({ time, network }, node, ms) {
     node.pausedUntilMs = time.nowMs + ms;
+    // it wakes, and hears nothing of a new leader
+    if (time.chance(0.5)) network.isolate(node.id, ms + 100);
   },
   crash(group, node, ms) {
     for (const victim of group.time.chance(0.15) ? group.nodes : [node]) {
