@@ -304,7 +304,7 @@ export interface ServerSettings {
   'raft-rescue'?: string;
   /** TCP port for the other members. 0 = port + 10000. Default: 0. */
   'raft-port'?: number;
-  /** Leaders split regions until there are this many. Each has its own shards and log. Default: 1. */
+  /** Regions split until there are this many, and never merge. One voter with this setting is enough. Default: 1. */
   'raft-regions'?: number;
   /** A follower passes commands on to the leader, or answers MOVED. Default: proxy. */
   'raft-redirect'?: 'proxy' | 'moved';

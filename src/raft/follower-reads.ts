@@ -1,5 +1,5 @@
 /** When a follower may serve a read. A token names a commit index for each region: `0:17,1:4`. */
-import { MODE, READ_MODE, type RaftWords, type RegionWords, STATUS } from './raft-memory.ts';
+import { MODE, type RaftWords, READ_MODE, type RegionWords, STATUS } from './raft-memory.ts';
 import { firstShardOf, parentOfRegion } from './region-layout.ts';
 
 /** The choice of a connection. Session describes the fields. */
@@ -43,8 +43,14 @@ function lacksSplit({ regionOfShard }: RaftWords, region: number): boolean {
   return false;
 }
 
-export function followerServes(raft: RaftWords, { mode, status, number }: RegionWords, choice: ReadChoice, steadyMs: number): boolean {
+export function followerServes(
+  raft: RaftWords,
+  { mode, status, number }: RegionWords,
+  choice: ReadChoice,
+  steadyMs: number,
+): boolean {
   if (mode !== MODE.following) return false;
-  if (choice.readMode === READ_MODE.after) return status[STATUS.applied] >= indexIn(choice.afterToken, number) && !lacksSplit(raft, number);
+  if (choice.readMode === READ_MODE.after)
+    return status[STATUS.applied] >= indexIn(choice.afterToken, number) && !lacksSplit(raft, number);
   return choice.readMode === READ_MODE.stale && steadyMs - status[STATUS.freshAtMs] <= choice.staleMs;
 }

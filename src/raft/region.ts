@@ -138,6 +138,7 @@ export class Region implements DriverContext {
     const nowMs = this.host.nowMs();
     // inherited rounds name members that never were a majority of this region
     this.core.mayCampaign = this.birthIndex !== Infinity;
+    this.core.isLoading = this.driver.needsLoad;
     this.core.tick(nowMs);
     if (this.core.leadership && this.tasks.isIdle) this.findTask(this.core.leadership, nowMs);
     if (this.takeOvers.length > 0) this.pursueTakeOver(nowMs);
@@ -270,13 +271,21 @@ export class Region implements DriverContext {
     const { applicant } = leadership;
     const learner = leadership.caughtUpLearner(nowMs);
     leadership.applicant = NOBODY;
-    if (this.writer.disk !== 'ok' && leadership.bestSuccessor(nowMs) !== NOBODY) {
+    if (this.hasWorseDisk(leadership, nowMs)) {
       this.handOver(NOBODY, () => {
         if (this.core.leadership === leadership) this.core.stepDown(this.host.nowMs());
       });
-    } else if (applicant !== NOBODY && !this.wantsSplit) this.handOver(applicant, this.reportFailure(`hand over to node ${applicant}`));
+    } else if (applicant !== NOBODY && !this.wantsSplit)
+      this.handOver(applicant, this.reportFailure(`hand over to node ${applicant}`));
     else if (learner !== NOBODY && this.isReadyForTask)
       this.tasks.promote(learner, this.reportFailure(`make node ${learner} a voter`));
+  }
+
+  private hasWorseDisk(leadership: Leadership, nowMs: number): boolean {
+    const isBroken = this.writer.disk !== 'ok';
+    if (!isBroken && !this.writer.hangs(nowMs)) return false;
+    const successor = leadership.follower(leadership.bestSuccessor(nowMs));
+    return successor !== undefined && (isBroken || successor.match > this.core.log.stored);
   }
 
   /** For a task that nobody waits for. */

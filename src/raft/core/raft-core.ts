@@ -36,6 +36,8 @@ export class RaftCore {
   canStore = true;
   /** The driver may keep a node from standing for election. */
   mayCampaign = true;
+  /** It could not serve, so it starts no election by itself. */
+  isLoading = false;
   private readonly options: CoreOptions;
   private readonly granted = new Set<NodeId>();
   private electionAtMs = 0;
@@ -69,9 +71,7 @@ export class RaftCore {
   tick(nowMs: number): void {
     const { leadership } = this;
     if (!leadership) {
-      if (nowMs < this.electionAtMs) return;
-      this.stepDown(nowMs);
-      if (this.isElectable()) this.campaign('precandidate', false, nowMs);
+      if (nowMs >= this.electionAtMs) this.onElectionTimeout(nowMs);
     } else if (leadership.isRemoved) {
       leadership.transferTo(leadership.bestSuccessor(nowMs));
       this.stepDown(nowMs);
@@ -149,6 +149,13 @@ export class RaftCore {
 
   private resetElectionTimer(nowMs: number): void {
     this.electionAtMs = nowMs + this.options.timing.electionMs * (1 + this.options.random());
+  }
+
+  private onElectionTimeout(nowMs: number): void {
+    this.leader = NOBODY;
+    if (this.isLoading) return;
+    this.stepDown(nowMs);
+    if (this.isElectable()) this.campaign('precandidate', false, nowMs);
   }
 
   private observeTerm(term: number, nowMs: number): void {

@@ -6,6 +6,8 @@ import type { DiskState } from '../region-ports.ts';
 import type { DriverContext } from './driver-context.ts';
 
 const BATCHES_PER_WRITE = 16;
+/** A write hangs when it takes longer than this many election timeouts. */
+const HANG_ELECTIONS = 10;
 
 export class LogWriter {
   disk: DiskState = 'ok';
@@ -16,6 +18,7 @@ export class LogWriter {
   splitIndex = Infinity;
   private readonly region: DriverContext;
   private retryAtMs = -Infinity;
+  private writeBeganAtMs = 0;
 
   constructor(region: DriverContext) {
     this.region = region;
@@ -24,6 +27,10 @@ export class LogWriter {
   /** Others may change the store now. */
   get isFree(): boolean {
     return !this.isWriting && this.disk === 'ok';
+  }
+
+  hangs(nowMs: number): boolean {
+    return this.isWriting && nowMs - this.writeBeganAtMs > HANG_ELECTIONS * this.region.host.timing.electionMs;
   }
 
   count(round: Round): void {
@@ -81,6 +88,7 @@ export class LogWriter {
   private write(rounds: readonly Round[]): void {
     let isInline = true;
     this.isWriting = true;
+    this.writeBeganAtMs = this.region.host.nowMs();
     this.region.store.append(rounds, (error) => {
       const { core } = this.region;
       this.isWriting = false;

@@ -44,11 +44,17 @@ class StoryGroup extends SimulatedGroup {
   }
 
   takeOver(id: NodeId): void {
-    assert.equal(this.order(id, (region, done) => region.takeOver(done)), 'ok');
+    assert.equal(
+      this.order(id, (region, done) => region.takeOver(done)),
+      'ok',
+    );
   }
 
   saveSnapshot(id: NodeId): void {
-    assert.equal(this.order(id, (region, done) => region.saveSnapshot(done)), 'ok');
+    assert.equal(
+      this.order(id, (region, done) => region.saveSnapshot(done)),
+      'ok',
+    );
   }
 
   successor(region = 0): NodeId {
@@ -120,15 +126,19 @@ export const STORIES = {
 
   'a removed node does not keep a region'(group) {
     group.conditions.gathersLeaders = false;
+    group.join();
+    group.join();
+    group.until('five members', () => group.members().length === 5);
     group.wantedRegions = 2;
-    group.join();
-    group.join();
-    group.until('node 2 to lead region 1', () => group.leader(1)?.id === 2 && group.members().length === 5);
+    group.until('node 2 to lead region 1', () => group.leader(1)?.id === 2);
     group.converge();
     // node 2 never hears of its removal, and the node that should lead next is down
     group.node(3).crash();
     group.network.cut(1, 2, 4 * TIMING.electionMs);
-    assert.equal(group.order(1, (region, done) => region.removeMember(2, done)), 'ok');
+    assert.equal(
+      group.order(1, (region, done) => region.removeMember(2, done)),
+      'ok',
+    );
     group.until('region 1 to follow', () => group.region(1, 1).status.members.nodes.length === 4);
     group.restart(3);
   },
@@ -176,6 +186,32 @@ export const STORIES = {
     group.restart(3);
   },
 
+  'a node that loads leaves the election to others'(group) {
+    for (let i = 0; i < 10; i++) {
+      group.conditions.workMs = 3000;
+      group.restart(2);
+      group.time.pass(5);
+      group.conditions.workMs = CALM.workMs;
+      group.node(1).crash();
+      assert.equal(group.successor(), 3);
+      group.restart(1);
+      group.converge();
+      group.takeOver(1);
+      group.converge();
+    }
+  },
+
+  'a leader whose disk hangs hands over'(group) {
+    group.conditions.syncMs = 1e9;
+    group.conditions.latencyMs = 20;
+    const write = group.send(1, set(0, 1));
+    group.time.pass(8);
+    Object.assign(group.conditions, CALM);
+    assert.equal(write(), 1);
+    group.successor();
+    group.restart(1);
+  },
+
   'a hand-over leaves no write in doubt'(group) {
     const outcomes = group.keepWriting(300);
     group.takeOver(2);
@@ -184,14 +220,20 @@ export const STORIES = {
 
   'a hand-over to a lost node ends, and writes go on'(group) {
     group.network.isolate(2);
-    assert.match(group.order(1, (region, done) => region.handOver(2, done)), /in time/);
+    assert.match(
+      group.order(1, (region, done) => region.handOver(2, done)),
+      /in time/,
+    );
     group.until('writes', () => group.ask(1, set(0, 1)) === 1);
     group.network.heal();
   },
 
   'the removal of the leader leaves no write in doubt'(group) {
     const outcomes = group.keepWriting(100);
-    assert.equal(group.order(1, (region, done) => region.removeMember(1, done)), 'ok');
+    assert.equal(
+      group.order(1, (region, done) => region.removeMember(1, done)),
+      'ok',
+    );
     group.assertNoneInDoubt(outcomes, 100);
     group.successor();
     assert.equal(group.members().length, 2);

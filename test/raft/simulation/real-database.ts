@@ -111,7 +111,10 @@ class RealDatabase implements Database {
   }
 
   private replyOf({ key }: Request, text: string): Reply {
-    const last = text.split('\r\n').at(-2)!.replace(/^-EXECABORT .*because of: /, '-');
+    const last = text
+      .split('\r\n')
+      .at(-2)!
+      .replace(/^-EXECABORT .*because of: /, '-');
     if (last.startsWith('-UNKNOWN ')) return 'unknown';
     if (REFUSAL.test(last)) return 'refused';
     const value = last === '$-1' ? 0 : Number(last.replace(':', ''));

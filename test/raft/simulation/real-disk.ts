@@ -61,7 +61,8 @@ export class RealDisk implements Disk {
 
   private openStore(region: number, process: SimulatedProcess): FileStore {
     const blocking = blockingDisk(this.files, this.files.link);
-    const sync: StoreDisk['sync'] = (...args) => process.work(process.group.conditions.syncMs, () => blocking.sync(...args));
+    const sync: StoreDisk['sync'] = (...args) =>
+      process.work(process.group.conditions.syncMs, () => blocking.sync(...args));
     const parts = { disk: { ...blocking, sync }, folder: FOLDER, salt: process.id, segmentBytes: () => SEGMENT_BYTES };
     const store = new FileStore(parts, region);
     const seal = (): void => {
