@@ -17,20 +17,10 @@ afterEach(() => group.removeAll());
 
 const field = async (node: ServerProcess, name: string) => (await raftInfo(node))[`raft_${name}`];
 
-/** A busy machine can make an attempt fail. */
-const takeOver = (node: ServerProcess) =>
-  group.until('CLUSTER FAILOVER', async () => (await ask(node, 'CLUSTER', 'FAILOVER')) === 'OK');
-
-async function forget(at: ServerProcess, id: string): Promise<void> {
-  await group.until('CLUSTER FORGET', async () =>
-    /OK|Unknown node/.test(JSON.stringify(await ask(at, 'CLUSTER', 'FORGET', id))),
-  );
-}
-
 test('three nodes keep all writes over a hand-over, a shutdown, a killed leader and a restart of all', async () => {
   const [first, second] = await group.start(3);
   await writes.write(first);
-  await takeOver(second);
+  await group.takeOver(second);
   await writes.write(first);
   const stopped = await group.leader();
   stopped.signal('SIGTERM');
@@ -47,7 +37,7 @@ test('three nodes keep all writes over a hand-over, a shutdown, a killed leader 
 
 test('a node joins at a follower and moves to other ports; a dead node and the leader are forgotten', async () => {
   const [first, second] = await group.start(2);
-  await takeOver(second);
+  await group.takeOver(second);
   const joined = await group.add();
   await group.untilVoters(3);
   await joined.kill();
@@ -58,9 +48,9 @@ test('a node joins at a follower and moves to other ports; a dead node and the l
   );
   const [firstId, secondId, movedId] = await Promise.all(group.nodes.map((node) => field(node, 'node_id')));
   await first.kill();
-  await forget(moved, firstId);
+  await group.forget(moved, firstId);
   await writes.write(moved);
-  await forget(second, secondId);
+  await group.forget(second, secondId);
   await group.untilVoters(1, [moved]);
   await second.kill();
   // it still takes itself for a member
@@ -82,7 +72,7 @@ test('the log is compacted, and nodes that lack it get the snapshot', async () =
   await writes.untilAt();
   for (const node of nodes) expect(node.log()).toMatch(/installed .*snapshot/);
   await nodes[0].kill();
-  await takeOver(await group.restart(nodes[0]));
+  await group.takeOver(await group.restart(nodes[0]));
   await writes.untilAt();
 });
 
@@ -92,13 +82,12 @@ test('a node with an emptied folder joins as a new one, and a last survivor is r
   const oldId = await field(third, 'node_id');
   await third.kill();
   rmSync(`${third.folder}/raft`, { recursive: true });
-  const renewed = await group.restart(third);
+  const groupId = await field(await group.restart(third), 'group_id');
   await group.untilVoters(4);
-  await forget(first, oldId);
+  await group.forget(first, oldId);
   await group.untilVoters(3);
   await writes.untilAt();
   await Promise.all(group.running.map((node) => node.kill()));
-  const [, groupId] = /of the group (\w+)/.exec(renewed.log())!;
   const skeinOptions = { ...CALM, raft: 'yes', 'raft-port': await freePort(), 'raft-rescue': groupId };
   const survivor = await group.restart(second, { skeinOptions });
   await writes.write(survivor);

@@ -3,7 +3,7 @@ import { rmSync, writeFileSync } from 'node:fs';
 import { expect, onTestFinished, test } from 'vitest';
 import { canMakeDisks, LoopDisk } from '../crash/loop-disk.ts';
 import { NotedWrites } from './noted-writes.ts';
-import { ask, RaftGroup, raftInfo } from './raft-group.ts';
+import { RaftGroup, raftInfo } from './raft-group.ts';
 
 const MEGABYTES = 32;
 
@@ -22,7 +22,7 @@ test.skipIf(!(await canMakeDisks()))('it hands over, and catches up when the dis
   expect(await raftInfo(node)).toMatchObject({ raft_disk: 'full' });
   rmSync(`${disk.folder}/filler`);
   await writes.untilAt();
-  await group.until('it leads again', async () => (await ask(node, 'CLUSTER', 'FAILOVER')) === 'OK');
+  await group.takeOver(node);
 
   disk.cutPower();
   await writes.write(others[0]);

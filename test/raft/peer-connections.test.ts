@@ -103,21 +103,21 @@ test('rounds keep their order, and a heartbeat overtakes a long one without nami
   const long = randomBytes(9_000_001);
   for (const message of [appendOf(1, Buffer.from('a'), long), appendOf(3, Buffer.from('b')), appendOf(4)])
     link.send(0, message);
-  await waitUntil('three messages', () => received.length === 3);
+  await waitUntil('both rounds', () => received.at(-1)?.previousIndex === 3);
   link.send(0, appendOf(4));
-  await waitUntil('the next heartbeat', () => received.length === 4);
-  expect(received.map(({ previousIndex }) => previousIndex)).toEqual([0, 1, 3, 4]);
-  expect(long.equals(received[1].rounds[1].bytes)).toBe(true);
+  await waitUntil('the next heartbeat', () => received.at(-1)?.previousIndex === 4);
+  expect(received.map(({ previousIndex }) => previousIndex)).toEqual([0, 0, 0, 1, 3, 4]);
+  expect(long.equals(received[3].rounds[1].bytes)).toBe(true);
 });
 
 test('rounds for a node that reads too slowly are dropped', async () => {
   const { link, received } = await startLink();
   const body = Buffer.alloc(40 << 20);
   for (let index = 1; index <= 20; index++) link.send(0, appendOf(index, body));
-  await waitUntil('two rounds', () => received.length >= 2);
+  await waitUntil('two rounds', () => received.at(-1)?.previousIndex === 2);
   link.send(0, appendOf(99, Buffer.from('a')));
   await waitUntil('the last round', () => received.at(-1)!.previousIndex === 99);
-  expect(received).toHaveLength(3);
+  expect(received.flatMap(({ rounds }) => rounds.map(({ index }) => index))).toEqual([2, 3, 100]);
 });
 
 test.each<[string, (link: PeerLink) => void]>([

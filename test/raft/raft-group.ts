@@ -77,6 +77,17 @@ export class RaftGroup {
     return leaders[0];
   }
 
+  /** This and `forget` try again, because a busy machine can make an attempt fail. */
+  takeOver(node: ServerProcess): Promise<void> {
+    return this.until('CLUSTER FAILOVER', async () => (await ask(node, 'CLUSTER', 'FAILOVER')) === 'OK');
+  }
+
+  forget(at: ServerProcess, id: string): Promise<void> {
+    return this.until('CLUSTER FORGET', async () =>
+      /OK|Unknown node/.test(JSON.stringify(await ask(at, 'CLUSTER', 'FORGET', id))),
+    );
+  }
+
   untilVoters(count: number, among = this.running): Promise<void> {
     return this.until(`${count} voters`, async () =>
       (await Promise.all(among.map(raftInfo))).every((info) => Number(info['raft_voters']) === count),

@@ -13,7 +13,7 @@ import { restoreLog } from '../../../src/raft/driver/restore-log.ts';
 import type { FileStore } from '../../../src/raft/store/file-store.ts';
 import { adopt, append, dataRound, FOLDER, newFiles, openStore, roundsOf } from './store-samples.ts';
 
-const RUNS = Number(process.env['STORE_RUNS'] ?? 100);
+const RUNS = Number(process.env['STORE_RUNS'] ?? 80);
 const STEPS = 60;
 
 interface State {

@@ -10,6 +10,8 @@ import type { Done } from '../../../raft/region-ports.ts';
 import { blockingDisk, errorOf, type StoreDisk } from '../../../raft/store/store-disk.ts';
 
 const FAST_SYNC_MS = 3;
+/** On such a disk, even a write into the page cache may wait. */
+const SLOW_SYNC_MS = 50;
 const SHORT_WRITE_BYTES = 2 ** 20;
 const MOST_WRITE_BYTES = 2 ** 26;
 
@@ -47,27 +49,35 @@ async function syncInBackground(fd: number, folder: string | null): Promise<void
 export class ThreadDisk implements StoreDisk {
   readonly files: Files = { ...systemFiles, remove: removeInBackground };
   private readonly blocking = blockingDisk(this.files, this.link);
-  private isFast = false;
+  private lastSyncMs = FAST_SYNC_MS;
+  /** Of the last write. */
+  private isShort = true;
 
   link(from: string, to: string): void {
-    fs.linkSync(from, to);
+    if (errorOf(() => fs.linkSync(from, to)) === null) return;
+    // some file systems have no hard links
+    fs.copyFileSync(from, to);
+    const fd = fs.openSync(to, 'r+');
+    try {
+      fs.fdatasyncSync(fd);
+    } finally {
+      fs.closeSync(fd);
+    }
   }
 
   write(fd: number, parts: Uint8Array[], bytes: number, position: number, done: Done): void {
-    if (bytes <= SHORT_WRITE_BYTES) return this.blocking.write(fd, parts, bytes, position, done);
-    writeInBackground(fd, parts, bytes, position).then(() => {
-      this.isFast = false;
-      done(null);
-    }, done);
+    this.isShort = bytes <= SHORT_WRITE_BYTES;
+    if (this.isShort && this.lastSyncMs < SLOW_SYNC_MS) this.blocking.write(fd, parts, bytes, position, done);
+    else writeInBackground(fd, parts, bytes, position).then(() => done(null), done);
   }
 
   sync(fd: number, folder: string | null, done: Done): void {
     const beganMs = systemClock.steadyMs();
     const synced: Done = (error) => {
-      this.isFast = systemClock.steadyMs() - beganMs < FAST_SYNC_MS;
+      this.lastSyncMs = systemClock.steadyMs() - beganMs;
       done(error);
     };
-    if (this.isFast) this.blocking.sync(fd, folder, synced);
+    if (this.isShort && this.lastSyncMs < FAST_SYNC_MS) this.blocking.sync(fd, folder, synced);
     else syncInBackground(fd, folder).then(() => synced(null), synced);
   }
 }

@@ -4,7 +4,7 @@
  * Rounds keep their order. If they are long or the network is slow, they wait here and leave in pieces. All other messages overtake them,
  * so a round of a gigabyte causes no election.
  */
-import type { Message, NodeId } from '../../../raft/core/raft-types.ts';
+import type { Append, Message, NodeId } from '../../../raft/core/raft-types.ts';
 import { BadMessageError, decodeMessage, encodeMessage, regionOfMessage } from '../../../raft/message-codec.ts';
 import { FRAME, type FrameSocket, MOST_FRAME_BYTES } from './frame-socket.ts';
 
@@ -74,6 +74,8 @@ export class PeerLink {
     const wasIdle = waiting.length === 0;
     if (!hasRounds || (wasIdle && bytes <= MOST_FRAME_BYTES && !frames.socket.writableNeedDrain))
       return frames.send(FRAME.message, parts, bytes);
+    // the leader counts this message as a heartbeat, but it may take long to arrive
+    this.send(region, { ...(message as Append), rounds: [], previousIndex: 0, previousTerm: 0 });
     if (this.waitingBytes > MOST_WAITING_BYTES) return;
     for (const frame of inPieces(region, parts, bytes)) {
       waiting.push(frame);
