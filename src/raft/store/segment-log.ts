@@ -39,7 +39,7 @@ export class SegmentLog {
     writeSynced(files, `${folder}/${new Segment(1).name}`, ZEROS.subarray(0, HEADER_BYTES));
   }
 
-  /** Cuts off a torn end. Throws DamageError. */
+  /** The folder is synced. Cuts off a torn end. Throws DamageError. */
   constructor(parts: LogParts, folder: string, snapshotIndex: number) {
     const { files } = parts.disk;
     const { segments, obsolete } = scanLog(files, folder, parts.salt, snapshotIndex);
@@ -48,7 +48,6 @@ export class SegmentLog {
     this.segments = segments;
     this.firstIndex = segments[0].first;
     for (const segment of obsolete) files.remove(this.pathOf(segment));
-    files.syncFolder(folder);
     this.fd = files.open(this.pathOf(this.last), OPEN.update);
     this.cutFile();
   }

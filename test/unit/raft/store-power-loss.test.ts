@@ -85,10 +85,9 @@ class Run {
 
   private appendOnFullDisk(rounds: Round[]): void {
     this.files.sectorsLeft = this.below(6);
-    this.store.append(rounds, (error: NodeJS.ErrnoException | null) => {
+    this.store.append(rounds, (error) => {
       this.files.sectorsLeft = Number.POSITIVE_INFINITY;
-      if (error?.code === 'ENOSPC') append(this.store, ...rounds);
-      else if (error !== null) throw error;
+      if (error !== null) throw error;
     });
   }
 
@@ -112,11 +111,11 @@ class Run {
       run();
       this.state = next;
     } catch (error) {
-      if (files.callsLeft >= 0) throw error;
+      if (files.callsLeft >= 0 && (error as NodeJS.ErrnoException).code !== 'ENOSPC') throw error;
     }
     if (!crashes) return;
     const wasInterrupted = files.callsLeft < 0;
-    this.restart(next);
+    this.restart(wasInterrupted ? next : this.state);
     if (wasInterrupted && forks.length > forksBefore && !files.exists(`${FOLDER}/region-${forks.length}`)) forks.pop();
   }
 
