@@ -87,7 +87,8 @@ test('plain clients, Sentinel clients and BullMQ', async () => {
   const sentinels = group.nodes.map(addressOf);
   const connection = addressOf(home);
   writeByIoredis('ioredis', new Redis(connection));
-  writeByIoredis('ioredis sentinel', new Redis({ sentinels, name: 'mymaster', failoverDetector: true }));
+  const listening = new Redis({ sentinels, name: 'mymaster', failoverDetector: true });
+  writeByIoredis('ioredis sentinel', listening);
   const plain = await createClient({ socket: connection }).on('error', ignore).connect();
   write(
     'node-redis',
@@ -116,6 +117,7 @@ test('plain clients, Sentinel clients and BullMQ', async () => {
   );
   await allGoOn();
   await group.moveLeaderTo(next);
+  await group.until('ioredis follows +switch-master', () => listening.stream.remotePort === next.port);
   await allGoOn();
   await next.kill();
   await allGoOn();

@@ -57,14 +57,14 @@ export class CommandRelay implements Relay {
 
   /** Called when the worker is rung. */
   noteChanges(): void {
-    if (this.changes.take()) this.sweep();
+    if (this.changes.take()) this.sweep(true);
   }
 
-  /** Also periodic, for the links of subscribers. */
-  sweep(): void {
+  /** Connects subscribers to members that are back, and forgets clients that need nothing any more. */
+  sweep(hasChanged = false): void {
     for (const client of this.clients.values()) {
       client.subscriptions?.connect();
-      client.requests.schedule();
+      if (hasChanged || (client.subscriptions === null && !client.requests.hasLink)) client.requests.schedule();
     }
   }
 

@@ -1,4 +1,5 @@
 /** Notices changes of leaders, modes and members, and tells the worker's Sentinel clients of a new leader. */
+import type { Timer } from '../../env/host.ts';
 import { LINK_STATE } from '../../command-api/relayed.ts';
 import type { Member } from '../../raft/core/raft-types.ts';
 import { leaderOf } from '../../raft/group-view.ts';
@@ -10,6 +11,8 @@ export class GroupChanges {
   private readonly raft: RaftWords;
   /** For each region: leader, mode, and version of the description. */
   private readonly seen: Float64Array;
+  private timer: Timer | null = null;
+  /** The last known leader of region 0. */
   private master: Member | null;
 
   constructor(worker: WorkerThread) {
@@ -28,7 +31,7 @@ export class GroupChanges {
       changes +=
         this.note(at, status[STATUS.leader]) + this.note(at + 1, mode) + this.note(at + 2, description.version);
     }
-    if (changes > 0) this.announceMaster();
+    if (changes > 0) this.noteMaster();
     return changes > 0;
   }
 
@@ -38,13 +41,28 @@ export class GroupChanges {
     return +(before !== value);
   }
 
-  private announceMaster(): void {
+  /**
+   * The message comes one election timeout late, and only to connections from before the change. Clients that waited for the election have
+   * found the leader by then. ioredis gives up for good if it gets the message while it asks for the master.
+   */
+  private noteMaster(): void {
+    const { host, settings, server } = this.worker;
+    const master = leaderOf(this.raft);
+    const changedMs = server.nowMs();
+    const before = this.master;
+    this.master = master ?? before;
+    if (master === null || before === null || master.id === before.id) return;
+    this.timer?.close();
+    this.timer = host.after(settings.number('raft-election-timeout'), () => this.announce(before, master, changedMs));
+  }
+
+  private announce(before: Member, master: Member, changedMs: number): void {
     const { settings, pushes, clients } = this.worker;
-    const [before, now] = [this.master, leaderOf(this.raft)];
-    this.master = now ?? before;
-    if (before === null || now === null || before.id === now.id) return;
-    const text = [settings.text('raft-name'), before.host, before.port, now.host, now.port].join(' ');
-    // clients of other members hear it from their own node
-    pushes.announce('+switch-master', text, ({ id }) => clients.find(id)?.linkState === LINK_STATE.none);
+    const text = [settings.text('raft-name'), before.host, before.port, master.host, master.port].join(' ');
+    pushes.announce('+switch-master', text, ({ id }) => {
+      const session = clients.find(id);
+      // clients of other members hear it from their own node
+      return session?.linkState === LINK_STATE.none && session.createdMs <= changedMs;
+    });
   }
 }

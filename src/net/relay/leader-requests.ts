@@ -2,12 +2,12 @@
  * Brings the requests of one client to the leader, and the replies back, over changes of leader.
  *
  * Invariant 1: a request that may write is sent again only if the member has said that it did not run it (rule "a write is passed on once").
- * Invariant 2: each request gets exactly one reply, in order. No request runs after a later one may have run.
+ * Invariant 2: each request gets exactly one reply, in order. No request is sent again after a later write may have run.
  * Invariant 3: the state of the session does not change while there are requests, because local commands wait for their end.
  */
 import type { Session } from '../../command-api/session.ts';
 import type { Timer } from '../../env/host.ts';
-import type { Member } from '../../raft/core/raft-types.ts';
+import { type Member, NOBODY } from '../../raft/core/raft-types.ts';
 import { leaderOf, ownId } from '../../raft/group-view.ts';
 import type { WorkerThread } from '../worker-thread.ts';
 import { stateOf } from './link-protocol.ts';
@@ -49,6 +49,7 @@ export class LeaderRequests implements LinkEvents {
   private readonly session: Session;
   private readonly onProgress: () => void;
   private link: MemberLink | null = null;
+  private lastTried = NOBODY;
   private isLinkUsed = false;
   private queuedReplies = 0;
   private timer: Timer | null = null;
@@ -136,9 +137,11 @@ export class LeaderRequests implements LinkEvents {
     const nowMs = worker.server.steadyMs();
     // a handshake has its own limit, so that a short raft-wait does not end it
     if (link !== null) return;
-    if (nowMs - this.stalledMs > worker.settings.number('raft-wait')) return this.failAll(NO_LEADER);
+    const isUntried = leader !== null && leader.id !== this.lastTried;
+    if (!isUntried && nowMs - this.stalledMs > worker.settings.number('raft-wait')) return this.failAll(NO_LEADER);
     this.stalledMs = Math.min(this.stalledMs, nowMs);
     if (leader === null || nowMs < this.retryMs) return this.retryLater();
+    this.lastTried = leader.id;
     this.retryMs = nowMs + RETRY_MS;
     this.link = new MemberLink(worker, leader, stateOf(session), this);
   }

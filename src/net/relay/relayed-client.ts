@@ -101,8 +101,10 @@ export class RelayedClient implements Relayed {
   holdUntilSubscribed(reply: Buffer): typeof PARKED {
     this.session.park();
     this.held = reply;
-    this.waitsSinceMs = this.worker.server.steadyMs();
-    this.timer = this.worker.host.after(FOLLOWERS_MS, this.continue);
+    this.timer = this.worker.host.after(FOLLOWERS_MS, () => {
+      this.timer = null;
+      this.continue();
+    });
     return PARKED;
   }
 
@@ -134,11 +136,9 @@ export class RelayedClient implements Relayed {
   }
 
   private releaseHeld(reply: Buffer): void {
-    const waitedMs = this.worker.server.steadyMs() - this.waitsSinceMs;
-    if (this.subscriptions?.isConfirmed(waitedMs >= FOLLOWERS_MS - 1) === false) return;
+    if (this.subscriptions?.isConfirmed(this.timer === null) === false) return;
     this.timer?.close();
     this.held = null;
-    this.waitsSinceMs = 0;
     this.session.peer?.complete(reply);
   }
 

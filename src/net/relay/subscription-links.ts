@@ -48,7 +48,8 @@ export class SubscriptionLinks {
   /** All members that can be reached have the subscriptions. */
   isConfirmed(byLeadersOnly: boolean): boolean {
     for (const [id, { link, unconfirmed }] of this.mirrors) {
-      if (link === null || (byLeadersOnly && !leadsAny(this.raft, id))) continue;
+      const counts = leadsAny(this.raft, id) || (!byLeadersOnly && isReachable(this.raft, id));
+      if (link === null || !counts) continue;
       if (!link.isReady || unconfirmed > 0) return false;
     }
     return true;
