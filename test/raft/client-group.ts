@@ -1,4 +1,5 @@
 /** A group for tests of clients: it closes their connections, and moves the leader on request. */
+import { readFileSync } from 'node:fs';
 import { expect } from 'vitest';
 import type { RespClient } from '../server/resp-client.ts';
 import type { Options, ServerProcess } from '../server/server-process.ts';
@@ -34,6 +35,12 @@ export class ClientGroup extends RaftGroup {
   async moveLeaderTo(node: ServerProcess): Promise<void> {
     await this.until('the node leads', async () => (await ask(node, 'CLUSTER', 'FAILOVER')) === 'OK');
     await this.roles();
+  }
+
+  /** A signal takes time to arrive. */
+  freeze(node: ServerProcess): Promise<void> {
+    node.signal('SIGSTOP');
+    return this.until('it stands still', () => readFileSync(`/proc/${node.pid}/stat`, 'latin1').includes(') T '));
   }
 
   async configure(...words: (string | number)[]): Promise<void> {

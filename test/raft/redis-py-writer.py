@@ -19,6 +19,7 @@ for number in range(10_000):
     try:
         client.sadd(key, number)
         print(number, flush=True)
-    except (redis.RedisError, redis.exceptions.RedisClusterException):
+    # redis-py 4.3 keeps the old roles of nodes, and raises IndexError when it then finds no master among them
+    except (redis.RedisError, redis.exceptions.RedisClusterException, IndexError):
         pass
     time.sleep(0.02)

@@ -1,6 +1,9 @@
 /** Clients at a follower, while the leader stays. */
+
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from 'vitest';
+import { proofOf, STEP } from '../../src/net/relay/link-protocol.ts';
 import { freePort } from '../server/free-port.ts';
+import { ReplyError } from '../server/reply-reader.ts';
 import { type Command, frame, type RespClient } from '../server/resp-client.ts';
 import type { ServerProcess } from '../server/server-process.ts';
 import { ClientGroup, errorLike, PATIENT } from './client-group.ts';
@@ -130,6 +133,44 @@ test('an open follower is no way around the password of the leader, and neither 
   const relayed = await ask(follower, 'GET', 'a');
   await admin.must('CONFIG', 'SET', 'requirepass', '');
   expect([...replies.slice(1), relayed]).toEqual([/^NOTMEMBER/, /^NOTMEMBER/, /^NOAUTH/, /^NOPERM/].map(errorLike));
+});
+
+test('a link is as local as its client, and a follower does not pass it on', async () => {
+  const { secret } = JSON.parse(String(await ask(leader, 'CLUSTER', 'RAFT-JOIN'))) as { secret: string };
+  const adopt = async (node: ServerProcess, addr: string) => {
+    const link = await group.connect(node);
+    const fields = { addr, user: 'default', passwords: [], name: '', resp: 2, db: 0, readMode: 0, tracking: null };
+    const state = Buffer.from(JSON.stringify(fields)).toString('base64');
+    const nonce = String(await link.call(STEP, 'challenge'));
+    const proof = proofOf(secret, nonce, Number((await raftInfo(node))['raft_node_id']), state);
+    return link.pipeline([[STEP, 'adopt', proof, state], ['GET', 'a'], ['PING']]);
+  };
+  await group.configure('protected-mode', 'yes');
+  expect((await adopt(leader, '192.0.2.1:5'))[0]).toEqual(errorLike(/^DENIED/));
+  expect(await adopt(leader, '127.0.0.1:5')).toEqual(['OK', null, 'PONG']);
+  expect(await adopt(follower, '127.0.0.1:5')).toEqual(['OK', errorLike(/^NOTLEADER/), errorLike(/^NOTLEADER/)]);
+});
+
+test('while links break, each write has its own reply and runs at most once', async () => {
+  const killer = await group.connect(leader);
+  const places = new Map<string, number>();
+  for (let round = 0, broken = 0; broken < 10; round++) {
+    const values = Array.from({ length: 12 }, (_, i) => `${round}.${i}`);
+    const replies = client.pipeline(
+      values.flatMap((value, i) => words(i % 4 === 3 ? `MULTI; RPUSH list ${value}; EXEC` : `RPUSH list ${value}`)),
+    );
+    if (round % 2 === 1)
+      await killer.call('INCR', 'delay').then(() => killer.call('CLIENT', 'KILL', 'LIB-NAME', 'skein-relay'));
+    const results = (await replies).flat().filter((reply) => reply !== 'OK' && reply !== 'QUEUED');
+    for (const [i, result] of results.entries()) {
+      if (typeof result === 'number') places.set(values[i], result - 1);
+      else expect(result).toEqual(errorLike(/^UNKNOWN/));
+    }
+    if (results.some((result) => result instanceof ReplyError)) broken++;
+  }
+  const list = (await client.call('LRANGE', 'list', 0, -1)) as string[];
+  expect(new Set(list).size).toBe(list.length);
+  expect([...places.values()].map((place) => list[place])).toEqual([...places.keys()]);
 });
 
 test('a script cannot have itself repeated', async () => {

@@ -110,7 +110,7 @@ test('an open MULTI goes on at the new leader; WATCH and snapshots fail', async 
 test('a frozen leader: writes under way are UNKNOWN and not repeated, later reads are; its own clients go on', async () => {
   const [client, own] = [await group.connect(follower), await group.connect(leader)];
   await client.must('SET', 'n', 1);
-  leader.signal('SIGSTOP');
+  await group.freeze(leader);
   expect(
     await client.pipeline([
       ['GET', 'n'],
@@ -129,7 +129,7 @@ test('a follower that is cut off keeps the bound of staleness, and commands wait
   await group.untilApplied();
   const age = async () => Number((await raftInfo(follower))['raft_data_age_ms']);
   await group.until('the age is known', async () => (await age()) >= 0);
-  for (const node of [leader, third]) node.signal('SIGSTOP');
+  for (const node of [leader, third]) await group.freeze(node);
   await group.until('no leader', async () => (await raftInfo(follower))['raft_leader_id'] === '0');
   await client.must('CONFIG', 'SET', 'raft-wait', 50);
   const read = async (...choice: (string | number)[]) =>
@@ -163,7 +163,7 @@ test('a token keeps a follower that has missed the write from answering', async 
     ['SET', 'a', 'new'],
     ['CLIENT', 'TOKEN'],
   ]);
-  for (const node of [leader, third]) node.signal('SIGSTOP');
+  for (const node of [leader, third]) await group.freeze(node);
   const client = await group.connect(await group.restart(follower));
   await client.pipeline([
     ['CONFIG', 'SET', 'raft-wait', 50],

@@ -1,6 +1,7 @@
 /** Notices changes of leaders, modes and members, and tells the worker's Sentinel clients of a new leader. */
-import type { Timer } from '../../env/host.ts';
+
 import { LINK_STATE } from '../../command-api/relayed.ts';
+import type { Timer } from '../../env/host.ts';
 import type { Member } from '../../raft/core/raft-types.ts';
 import { leaderOf } from '../../raft/group-view.ts';
 import { type RaftWords, STATUS } from '../../raft/raft-memory.ts';
