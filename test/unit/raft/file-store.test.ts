@@ -160,3 +160,34 @@ test('a failed sync is final even if the disk is only full, and its rounds do no
   expect(errors.map((error) => [error?.message, error?.code])).toEqual([['no space', undefined]]);
   expect(openStore(files).lastIndex).toBe(1);
 });
+
+describe('a full disk leaves a new segment empty, and later the power fails', () => {
+  function withEmptySegment() {
+    const { files, store } = storeWith(5);
+    adopt(files, store, 5, 1);
+    files.sectorsLeft = 0;
+    expect(() => append(store, dataRound(6))).toThrow('ENOSPC');
+    files.sectorsLeft = Number.POSITIVE_INFINITY;
+    return { files, store };
+  }
+
+  test.each(['compact', 'resetLog'] as const)('%s does not leave the log without a segment', (method) => {
+    const { files, store } = withEmptySegment();
+    const remove = files.remove.bind(files);
+    files.remove = (path) => {
+      files.losePower(() => false);
+      remove(path);
+    };
+    store[method](5, 0);
+    expect(openStore(files).lastIndex).toBe(5);
+  });
+
+  test('a segment that two regions share is not written again', () => {
+    const { files, store } = withEmptySegment();
+    store.fork(1, 5);
+    const shared = readWhole(files, segment(1));
+    files.losePower(() => false);
+    append(openStore(files, 0, 1000), dataRound(6));
+    expect(readWhole(files, segment(1))).toEqual(shared);
+  });
+});

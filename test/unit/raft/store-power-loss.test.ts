@@ -128,9 +128,11 @@ class Run {
     this.store = openStore(files);
     const found = this.stateOf(this.store);
     const [shorter, longer = shorter] = [state, next]
-      .filter(({ snapshot, term }) => snapshot === found.snapshot && term === found.term)
+      .filter(({ snapshot }) => snapshot === found.snapshot)
       .sort((a, b) => a.rounds.length - b.rounds.length);
-    assert(shorter !== undefined, 'the vote or the snapshot is lost');
+    // two torn writes can complete a vote between the two, of which no other node has heard
+    assert(state.term <= found.term && found.term <= next.term, 'the vote is lost');
+    assert(shorter !== undefined, 'the snapshot is lost');
     assert.deepEqual(found.rounds, longer.rounds.slice(0, Math.max(found.rounds.length, shorter.rounds.length)));
     this.state = found;
   }
