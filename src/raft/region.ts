@@ -93,6 +93,10 @@ export class Region implements DriverContext {
     return children.every((child) => child.core.log.committed > child.birthIndex);
   }
 
+  get isNodeSaving(): boolean {
+    return this.family.all.some((region) => region.driver.isSaving);
+  }
+
   get wantsSplit(): boolean {
     return this.nextChild < this.host.wantedRegions();
   }

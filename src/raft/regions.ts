@@ -15,6 +15,8 @@ export class Regions implements RegionFamily {
   private readonly byNumber: (Region | undefined)[] = [];
   /** By region: no new attempt in this term before this time. */
   private readonly delays = new Map<Region, { term: number; untilMs: number }>();
+  /** By the number of a region that does not exist yet. */
+  private readonly wantedSinceMs: number[] = [];
   /** A shutdown that fails takes it back. */
   isRetiring = false;
 
@@ -74,17 +76,24 @@ export class Regions implements RegionFamily {
     if (region.core.role === 'leader') {
       if (region.wantsSplit && region.isReadyForTask) region.split(this.delayOnFailure(region, 'split'));
       else if (followsFirst && region.isReadyForTask) this.copyMembers(region);
-    } else if ((region.wantsSplit || (followsFirst && this.shouldLead(region))) && region.isFresh(nowMs)) {
-      // also for a split, so that it is enough to set the number of regions on one node
+    } else if (region.core.leader !== NOBODY && region.isFresh(nowMs)) {
+      if (!this.isSplitOverdue(region, nowMs) && !(followsFirst && this.shouldLead(region))) return;
       region.core.askForTransfer();
       this.delay(region);
     }
   }
 
+  /** The leader does not seem to have this node's number of regions. Then this node takes over, and splits. */
+  private isSplitOverdue(region: Region, nowMs: number): boolean {
+    if (!region.wantsSplit) return false;
+    const sinceMs = (this.wantedSinceMs[region.nextChild] ??= nowMs);
+    return nowMs - sinceMs > RETRY_ELECTIONS * this.host.timing.electionMs;
+  }
+
   private shouldLead(region: Region): boolean {
     const { id } = this.host;
     const { leader, members } = this.all[0].status;
-    if (leader === NOBODY || region.core.leader === NOBODY || !memberOf(members, id)) return false;
+    if (leader === NOBODY || !memberOf(members, id)) return false;
     // a removed node no longer hears of region 0, so it cannot follow it
     if (!memberOf(members, region.core.leader)) return true;
     if (this.host.gathersLeaders()) return leader === id;

@@ -16,7 +16,7 @@ test('splits reach a node that was down through a snapshot, and outlive a kill o
   const [first, second, third] = await group.start(3, { shards: 4, 'raft-log-keep': 0 });
   await writes.write(first, 20);
   await third.kill();
-  expect(await ask(second, 'CONFIG', 'SET', 'raft-regions', 4)).toBe('OK');
+  for (const node of [first, second]) expect(await ask(node, 'CONFIG', 'SET', 'raft-regions', 4)).toBe('OK');
   await Promise.all([writes.write(first, 100), untilFourRegions()]);
   for (const node of [first, second]) {
     await group.until('a snapshot', async () => {

@@ -57,7 +57,7 @@ export class DataDriver {
   }
 
   get maySave(): boolean {
-    return this.order === null && !this.isSaving && this.isValid;
+    return this.order === null && this.isValid && !this.region.isNodeSaving;
   }
 
   get mayCut(): boolean {

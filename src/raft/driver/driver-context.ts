@@ -13,6 +13,8 @@ export interface DriverContext extends RegionPorts {
   readonly nextChild: number;
   /** This region and those that split off from it have each committed a round of their own. */
   readonly isSettled: boolean;
+  /** A process writes one snapshot at a time. */
+  readonly isNodeSaving: boolean;
   /** The members of the regions that copy this one's. Null until they have all followed its last removal. */
   membersOfDependents(): Members[] | null;
   /** Asks for another turn. */

@@ -337,6 +337,10 @@ export function tellStory(name: StoryName, parts: NodeParts): void {
   const group = new StoryGroup(new VirtualTime(1), { ...CALM }, parts);
   group.form();
   group.converge();
-  STORIES[name](group);
-  group.converge();
+  try {
+    STORIES[name](group);
+    group.converge();
+  } finally {
+    if (process.env['RAFT_TRACE']) group.trace(console.log);
+  }
 }

@@ -103,6 +103,10 @@ export class SimulatedGroup {
     this.notes.push({ atMs: this.time.nowMs, text });
   }
 
+  trace(print: (line: string) => void): void {
+    for (const { atMs, text } of this.notes) print(`${atMs.toFixed(1).padStart(8)} ${text}`);
+  }
+
   countNotes(part: string): number {
     return this.notes.filter(({ text }) => text.includes(part)).length;
   }

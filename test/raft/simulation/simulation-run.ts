@@ -41,7 +41,7 @@ export function runSeed(seed: number, parts: NodeParts, coverage: Coverage, trac
     const replay = `RAFT_SEED=${seed} RAFT_SEEDS=1 RAFT_TRACE=1 npm run ${parts.script}`;
     throw new Error(`seed ${seed}: ${(error as Error).message}\nreplay: ${replay}`, { cause: error });
   } finally {
-    if (trace) for (const { atMs, text } of group.notes) trace(`${atMs.toFixed(1).padStart(8)} ${text}`);
+    if (trace) group.trace(trace);
   }
   coverage.seeds++;
   coverage.answers += clients.history.filter((call) => call.output !== undefined).length;
