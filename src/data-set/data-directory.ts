@@ -74,6 +74,7 @@ export class DataDirectory {
     const inUse = hasRaft && !systemFiles.exists(this.place.folder) ? null : claimFolder(this.place, this.host);
     if (inUse !== null) throw new DataSetError(inUse);
     this.dataSet = readDataSet(this.place);
+    if (!this.settings.flag('appendonly')) this.refuseTwoSources();
     this.redis = this.findRedisData();
     if (this.redis !== null) {
       this.dataSet = null;
@@ -89,6 +90,16 @@ export class DataDirectory {
       );
     }
     return this.dataSet.shards;
+  }
+
+  /** A new Raft group reads the old files once, so it must not guess which ones are current. */
+  private refuseTwoSources(): void {
+    const { place, snapshotPath } = this;
+    if (!systemFiles.exists(snapshotPath) || (this.dataSet === null && findRedisJournal(place) === null)) return;
+    throw new DataSetError(
+      `There are append-only files and ${snapshotPath}. To take over the append-only files, set appendonly yes. ` +
+        'To take over the snapshot, move them away.',
+    );
   }
 
   /** The Redis files to load in place of the data set, if any. Throws if the settings do not decide between them. */

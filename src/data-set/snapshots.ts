@@ -110,7 +110,7 @@ export class Snapshots {
     const name = settings.path('dbfilename');
     let cut: Cut | null;
     try {
-      cut = await this.cut(() => access.raft?.isIncomplete !== true);
+      cut = await this.cut(() => access.raft?.isBehind !== true);
     } catch (error) {
       if (!(error instanceof Error && 'syscall' in error)) throw error;
       saves[SAVE.begunMs] = 0;
@@ -118,7 +118,7 @@ export class Snapshots {
     }
     if (cut === null) {
       saves[SAVE.begunMs] = 0;
-      return this.noteFailure('a region is being loaded', false);
+      return this.noteFailure('this member has not caught up with its group', false);
     }
     started();
     const shards = access.spaces.map((_, shard) => shard);
@@ -266,6 +266,11 @@ export class Snapshots {
   /** Syncs files and folders on the background thread. */
   sync(task: SyncTask): Promise<SyncResult> {
     return this.background.sync(task);
+  }
+
+  /** Starts the background thread, so that the next `cut` need not wait for it. That one reports a failure. */
+  async prepare(): Promise<void> {
+    await this.background.start().catch(() => {});
   }
 
   /** Warms the background thread up once there is much data. Called periodically. */

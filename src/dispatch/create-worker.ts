@@ -190,7 +190,8 @@ export function createWorker(parts: WorkerParts): Worker {
   });
   const timing = new CommandTiming(parts.commands.byId, server, parts.steadyMs, ctx, parts.reply, parts.running);
   const evictor = new Evictor(executor, parts.steadyMs, parts.noteEviction ?? (() => {}));
-  const facts = { ...parts.facts, overMemory: () => executor.memory.isRefusing() };
+  // a Raft follower cannot evict, and must still queue the commands of MULTI: its leader decides
+  const facts = { ...parts.facts, overMemory: () => executor.memory.isRefusing() && access.raft?.leadsAny !== false };
   const dispatcher = new Dispatcher({
     pasts,
     ...{ server, watches, blocked, executor, timing, readyKeys, rings, facts, evictor, reply: parts.reply },

@@ -12,6 +12,8 @@ export interface DataPorts {
 export type RegionTask =
   | { kind: 'open' | 'lead' | 'pause' | 'resume' | 'depose' }
   | { kind: 'load'; path: string | null }
+  /** A `save` will come. */
+  | { kind: 'prepare' }
   | { kind: 'save'; path: string };
 
 export interface RegionOrder {
@@ -33,11 +35,8 @@ export interface RegionOutcome {
   heads?: number[];
 }
 
-/**
- * `flush`: end the running batches. `fail`: fail all that waits for the shards. `empty`, for worker 0: remove their keys. `forget`: their
- * data is replaced.
- */
-export type RegionStep = 'flush' | 'fail' | 'forget' | 'empty';
+/** `flush`: end the running batches. `fail`: fail all that waits for the shards. `empty`, for worker 0: remove their keys. */
+export type RegionStep = 'flush' | 'fail' | 'empty';
 
 export type RegionToWorker =
   /** For worker 0: ApplyOrder comes by this port. */

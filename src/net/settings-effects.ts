@@ -72,7 +72,7 @@ const EFFECTS: Readonly<Record<string, (targets: SettingsTargets) => string | nu
   'shard-appendfsync': applyPolicies,
   'durability-rule': ({ settings, access, journalMemory }) =>
     settings.flag('raft')
-      ? 'with Raft the rules are fixed at the start'
+      ? 'with Raft the first member has fixed the rules'
       : switchRules({ access, memory: journalMemory }, settings.text('durability-rule')),
   'maxmemory-policy': ({ settings }) => usageConflict(settings),
   'history-rule': ({ settings, access, host }) => {

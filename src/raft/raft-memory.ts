@@ -115,6 +115,14 @@ export class RegionWords {
     this.status[MODE_WORD] = mode;
   }
 
+  /** Since its last load, memory has reached a commit index that a leader named. */
+  get hasCaughtUp(): boolean {
+    const { status } = this;
+    const hasAll =
+      status[STATUS.applied] >= status[STATUS.committed] && status[STATUS.applied] > status[STATUS.snapshotIndex];
+    return hasAll || status[STATUS.freshAtMs] > Number.NEGATIVE_INFINITY;
+  }
+
   /** A worker takes one after reads have run. `kind`: a TICKET number. */
   takeTicket(kind: number): number {
     return Number(Atomics.add(this.tickets, kind, 1n)) + 1;
@@ -199,6 +207,15 @@ export class RaftWords {
   get isIncomplete(): boolean {
     const { regions } = this;
     return this.regionOfShard.some((n) => regions[n].mode === MODE.loading || regions[n].mode === MODE.deposed);
+  }
+
+  /** Also: a region has loaded its snapshot, but may lack much of the log behind it. */
+  get isBehind(): boolean {
+    return this.isIncomplete || this.regionOfShard.some((number) => !this.regions[number].hasCaughtUp);
+  }
+
+  get leadsAny(): boolean {
+    return this.regions.some(({ mode }) => mode >= MODE.paused);
   }
 
   /** Gives shards to a region. The caller has all latches. */

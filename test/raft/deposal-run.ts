@@ -78,17 +78,22 @@ async function checkHeldOutput(group: RaftGroup, leader: ServerProcess): Promise
   const clients = Object.fromEntries(
     await Promise.all(names.map(async (name) => [name, await leader.connect()] as const)),
   );
+  const term = (await raftInfo(leader))['raft_term'];
   const subscriber = await leader.connect(3);
   subscriber.send('PSUBSCRIBE *\r\nSUBSCRIBE news\r\n');
   const early = new Map(Object.entries(BEFORE).map(([name, all]) => [name, clients[name].pipeline(all.map(wordsOf))]));
   for (const replies of early.values()) replies.catch(() => {});
-  const leads = async () => (await raftInfo(leader))['raft_role'] === 'leader';
+  const leads = async (): Promise<boolean> => {
+    const info = await raftInfo(leader);
+    return info['raft_role'] === 'leader' && info['raft_term'] === term;
+  };
   await group.until('blocked clients', async () => {
     const isReady =
       /blocked_clients:3/.test(String(await ask(leader, 'INFO', 'clients'))) && subscriber.pushes.length === 2;
     return isReady || !(await leads());
   });
   await Promise.all(group.others(leader).map((node) => node.kill()));
+  if (!(await leads())) return false;
   const lonely = Object.entries(LONELY);
   const replies = await Promise.all(
     lonely.map(([name, steps]) => clients[name].pipeline(steps.map(([sent]) => wordsOf(sent)))),

@@ -15,6 +15,8 @@ import { untilSameData } from './same-data.ts';
 const STEPS = Number(process.env['RAFT_STEPS'] ?? 24);
 const SEED = fc.readConfigureGlobal()?.seed ?? Date.now() % 1_000_000;
 const REPLAY = `PROPERTY_SEED=${SEED} RAFT_STEPS=${STEPS} npx vitest run test/raft/random-rounds`;
+/** The long run has time for both. */
+const REGIONS = process.env['RAFT_STEPS'] === undefined ? [1] : [1, 2];
 const CLIENTS = 4;
 const STEPS_PER_EVENT = 4;
 const PIPELINE = pipelines(25);
@@ -42,7 +44,7 @@ function unlessLost(error: unknown): Buffer[] {
   throw error;
 }
 
-test.each([1, 2])(
+test.each(REGIONS)(
   'random commands leave the same data on all nodes, with %i regions',
   async (regions) => {
     await group.start(3, { ...OPTIONS, 'raft-regions': regions });
@@ -60,7 +62,7 @@ test.each([1, 2])(
     expect(succeeded).toBeGreaterThan(30 * STEPS);
     expect(group.logs(), REPLAY).not.toContain('BUG');
     const info = await raftInfo(await group.leader());
-    expect(Number(info['raft_term'])).toBeGreaterThan(1);
+    expect(Number(info['raft_term'])).toBeGreaterThan(3);
     expect(Number(info['raft_snapshot_index'])).toBeGreaterThan(10);
   },
   10_000 * STEPS,

@@ -63,6 +63,8 @@ test('only the leader evicts', async () => {
   await ask(follower, ...limit, 1);
   await ask(leader, 'DEBUG', 'POPULATE', 1000);
   await untilSameData(group);
+  const client = await follower.connect();
+  expect(await client.pipeline([['MULTI'], ['SET', 'k', 1], ['EXEC']])).toEqual(['OK', 'QUEUED', ['OK']]);
   await ask(leader, ...limit, 1);
   await group.until('an empty leader', async () => (await ask(leader, 'DBSIZE')) === 0);
   await untilSameData(group);

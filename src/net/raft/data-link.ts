@@ -17,6 +17,8 @@ import { FIRST_WORKER, PROCESS, type SharedMemory } from '../../shard/shared-mem
 const APPLY_GAP_MS = 4;
 /** A write that waits for room in a journal does not check again after it has registered. */
 const WAITERS_MS = 100;
+/** A leader cuts no round while a snapshot begins. So the thread for snapshots starts earlier: after rounds of this size. */
+const PREPARE_AFTER_BYTES = 1 << 20;
 
 export class DataLink {
   readonly journal: JournalMemory;
@@ -96,6 +98,7 @@ class LinkedRegion implements RegionData {
   private description: RegionDescription | null = null;
   /** A pause is complete when the last reads are confirmed, so that a planned transfer fails none. */
   private endPause: (() => void) | null = null;
+  private bytesUntilPrepare = PREPARE_AFTER_BYTES;
   private appliedAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(link: DataLink, words: RegionWords, shards: ShardRange) {
@@ -141,7 +144,12 @@ class LinkedRegion implements RegionData {
   }
 
   cut(index: number): Uint8Array | null {
-    return this.cutter!.cut(index, systemClock.wallMs());
+    const round = this.cutter!.cut(index, systemClock.wallMs());
+    if (round !== null && this.bytesUntilPrepare > 0) {
+      this.bytesUntilPrepare -= round.length;
+      if (this.bytesUntilPrepare <= 0) this.ask({ kind: 'prepare' }, () => {});
+    }
+    return round;
   }
 
   committed(index: number): void {

@@ -74,6 +74,7 @@ export class RegionTasks {
       if (order.kind === 'save') return await this.save(order.shards, order.path, begun);
       if (order.kind === 'depose') return await this.changes(() => this.depose(order));
       if (order.kind === 'load') await this.load(order, order.path);
+      else if (order.kind === 'prepare') await this.acceptor.snapshots.prepare();
       else await this.changes(() => this[order.kind as 'open' | 'lead' | 'pause' | 'resume'](order));
       return {};
     } catch (error) {
@@ -118,7 +119,7 @@ export class RegionTasks {
     const { acceptor } = this;
     await this.changes(async () => {
       await this.setMode(region, MODE.loading);
-      await this.onAllWorkers('forget', shards);
+      await this.onAllWorkers('fail', shards);
       acceptor.supervisor.send(0, { kind: 'region-step', step: 'empty', shards });
       await acceptor.supervisor.next(0, 'region-stepped');
     });

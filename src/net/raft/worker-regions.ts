@@ -12,7 +12,6 @@ type Step = (worker: WorkerThread, shards: ShardRange) => void | Promise<void>;
 export const REGION_STEPS: Record<RegionStep, Step> = {
   flush: ({ outbox }) => outbox.flushNow(),
   fail: failWaiting,
-  forget: forgetData,
   empty: removeKeys,
 };
 
@@ -33,11 +32,6 @@ async function failWaiting(worker: WorkerThread, { first, end }: ShardRange): Pr
   executor.batch.replies!.deposals++;
   outbox.flushNow();
   outbox.release();
-}
-
-/** The shards get other keys, without a notice for each. */
-async function forgetData(worker: WorkerThread, shards: ShardRange): Promise<void> {
-  await failWaiting(worker, shards);
 }
 
 /** As FLUSHALL without a record, so that client caches are invalidated. */

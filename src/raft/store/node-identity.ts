@@ -20,6 +20,8 @@ export interface GroupFacts {
   readonly databases: number;
   readonly hashKey: [number, number];
   readonly electionMs: number;
+  /** The setting durability-rule. With different rules, the snapshot of one member would lack keys that the rounds of another change. */
+  readonly rules?: string;
 }
 
 export interface NodeIdentity {

@@ -121,15 +121,17 @@ function newIdentity(settings: SettingsStore): NodeIdentity {
     hashKey: [random32() | 0, random32() | 0],
     ...{ shards: settings.number('shards'), databases: settings.number('databases') },
     electionMs: settings.number('raft-election-timeout'),
+    rules: settings.text('durability-rule'),
   };
   return { group, node: newNodeId(), salt: random32() };
 }
 
-function fixedSettings({ shards, databases, electionMs }: GroupFacts) {
+function fixedSettings({ shards, databases, electionMs, rules = '' }: GroupFacts) {
   return [
     ['shards', shards],
     ['databases', databases],
     ['raft-election-timeout', electionMs],
+    ['durability-rule', rules],
   ] as const;
 }
 
@@ -138,6 +140,8 @@ function checkFit({ values }: LoadedSettings, group: GroupFacts): void {
   for (const [name, fixed] of fixedSettings(group)) {
     const value = values.get(name);
     if (value !== fixed && value !== settingByName(name)!.defaultValue)
-      throw new RaftStartError(`The group was made with ${name} ${fixed}, but the setting says ${value}. Remove it.`);
+      throw new RaftStartError(
+        `The group was made with ${name} ${fixed || '""'}, but the setting says ${value}. Remove it.`,
+      );
   }
 }
