@@ -136,7 +136,7 @@ test('an open follower is no way around the password of the leader, and neither 
 });
 
 test('a link is as local as its client, and a follower does not pass it on', async () => {
-  const { secret } = JSON.parse(String(await ask(leader, 'CLUSTER', 'RAFT-JOIN'))) as { secret: string };
+  const secret = /"secret":"(\w+)"/.exec(String(await ask(leader, 'CLUSTER', 'RAFT-JOIN')))![1];
   const adopt = async (node: ServerProcess, addr: string) => {
     const link = await group.connect(node);
     const fields = { addr, user: 'default', passwords: [], name: '', resp: 2, db: 0, readMode: 0, tracking: null };

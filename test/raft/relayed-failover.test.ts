@@ -178,12 +178,12 @@ test('a token keeps a follower that has missed the write from answering', async 
 
 test('a leader that shuts down costs the clients of other nodes nothing; a blocked client does not keep its node alive', async () => {
   const client = await group.connect(follower);
-  const stopped = leader.stop();
+  leader.signal('SIGTERM');
   for (let n = 1; leader.running; n++) expect(await client.call('INCR', 'n')).toBe(n);
-  await stopped;
   const [next, last] = await group.roles();
   const blocked = await group.connect(last);
   blocked.pipelineEach([['BLPOP', 'list', 0]]);
   await group.until('it blocks', async () => String(await ask(next, 'INFO')).includes('blocked_clients:1'));
-  expect(await last.stop()).toMatchObject({ code: 0 });
+  last.signal('SIGTERM');
+  expect(await last.exit()).toMatchObject({ code: 0 });
 });

@@ -1,4 +1,5 @@
 /** The table and CONFIG GET/SET against a stock redis-server 7.0, which is the oracle for names, defaults, forms and errors. */
+
 import { existsSync, readFileSync } from 'node:fs';
 import fc from 'fast-check';
 import { afterAll, beforeAll, expect, test } from 'vitest';
@@ -6,6 +7,7 @@ import { configGet, configSet } from '../../../src/admin/settings-config.ts';
 import { HTTP_SETTINGS } from '../../../src/admin/settings-http.ts';
 import { OWN_SETTINGS } from '../../../src/admin/settings-own.ts';
 import { loadSettings, SettingsError } from '../../../src/admin/settings-parser.ts';
+import { RAFT_SETTINGS } from '../../../src/admin/settings-raft.ts';
 import { SettingsStore } from '../../../src/admin/settings-store.ts';
 import { SETTINGS, settingByName, settingNames } from '../../../src/admin/settings-table.ts';
 import { globMatch } from '../../../src/keyspace/glob.ts';
@@ -29,7 +31,7 @@ const NEWER = [
   'stream-idmp-duration',
   'stream-idmp-maxsize',
 ];
-const OWN: string[] = [...OWN_SETTINGS, ...HTTP_SETTINGS].map((row) => row.name);
+const OWN: string[] = [...OWN_SETTINGS, ...HTTP_SETTINGS, ...RAFT_SETTINGS].map((row) => row.name);
 /** Aliases of 7.2 under which 7.0 has the setting itself. */
 const RENAMED = ['server-cpulist', 'bio-cpulist', 'aof-rewrite-cpulist', 'bgsave-cpulist'];
 
