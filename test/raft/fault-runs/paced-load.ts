@@ -1,0 +1,86 @@
+/** Starts requests at a fixed pace, whether earlier ones have ended or not. */
+import { randomBytes } from 'node:crypto';
+import type { Roll } from '../../checkers/list-append-clients.ts';
+import { GroupClients } from './group-clients.ts';
+import type { KeySet, KeySets } from './key-sets.ts';
+import { ListLoad } from './list-load.ts';
+import type { MachineGroup } from './machine-group.ts';
+import { QueueLoad } from './queue-load.ts';
+import { diceFor, type RunPlan } from './run-plan.ts';
+import { StringLoad } from './string-load.ts';
+
+/** Requests start in bursts: they race, and they share rounds, which saves CPU. */
+const BURST_MS = 30;
+const BURST = 10;
+const NOISE = randomBytes(1_200_000);
+
+export interface CheckedLoad {
+  readonly sets: KeySets;
+  /** Operations with a result that the check uses. */
+  readonly answered: number;
+  step(): Promise<unknown>;
+  /** The last read of these keys. False: try again. */
+  readAll(set: KeySet): Promise<boolean>;
+  /** Throws at a violation. */
+  check(): void;
+}
+
+export class PacedLoad {
+  readonly clients: GroupClients;
+  readonly lists: ListLoad;
+  private readonly loads: CheckedLoad[];
+  private readonly group: MachineGroup;
+  private readonly roll: Roll;
+  private readonly timer = setInterval(() => this.burst(), BURST_MS);
+  private open = 0;
+
+  constructor(group: MachineGroup, { seed, regions }: RunPlan) {
+    const roll = (this.roll = diceFor(seed, 'load'));
+    const clients = (this.clients = new GroupClients(group.machines, roll));
+    this.group = group;
+    this.lists = new ListLoad(clients, regions, roll);
+    this.loads = [new StringLoad(clients, regions, roll), this.lists, new QueueLoad(clients, regions, roll)];
+  }
+
+  get answered(): number {
+    return this.loads.reduce((sum, load) => sum + load.answered, 0);
+  }
+
+  private burst(): void {
+    const [strings, lists, queues] = this.loads;
+    for (let i = 0; i < BURST; i++) {
+      const share = this.roll(100);
+      const request = share < 4 ? this.writeBallast() : (share < 10 ? queues : share < 45 ? lists : strings).step();
+      this.open++;
+      request.catch((error) => this.group.fail(error)).finally(() => this.open--);
+    }
+  }
+
+  /** Fills the log, so that it is compacted. Only the digests check these keys. */
+  private writeBallast(): Promise<unknown> {
+    const { roll } = this;
+    const value = NOISE.subarray(0, roll(100) === 0 ? NOISE.length : roll(30_000));
+    const expiry = roll(2) === 0 ? ['PX', 1 + roll(500)] : [];
+    return this.clients.use(-1, (send) => send(['SET', `ballast${roll(8)}`, value, ...expiry]));
+  }
+
+  /** Reads all keys a last time, and checks the histories. */
+  async finish(): Promise<void> {
+    clearInterval(this.timer);
+    await this.group.until('a reply to each request', () => this.open === 0);
+    for (const load of this.loads) {
+      for (const set of load.sets.all) await this.group.until(`a read of ${set.keys}`, () => this.readAll(load, set));
+      load.check();
+    }
+  }
+
+  /** Tries again at once after MOVED. */
+  private async readAll(load: CheckedLoad, set: KeySet): Promise<boolean> {
+    return (await load.readAll(set)) || (await load.readAll(set)) || load.readAll(set);
+  }
+
+  close(): void {
+    clearInterval(this.timer);
+    this.clients.close();
+  }
+}

@@ -1,0 +1,61 @@
+/**
+ * Network namespaces on one bridge. The bridge is in the namespace of this process, which must be a new one (`unshare --net`). Nothing has a
+ * way out, and the kernel removes everything when the process ends. Faults hit the traffic between hosts, not that with this process.
+ */
+import { type ChildProcess, execFile, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { networkInterfaces } from 'node:os';
+import { promisify } from 'node:util';
+
+const run = promisify(execFile);
+
+export type Repair = () => Promise<unknown>;
+
+/** Reserved for documentation (RFC 5737). */
+export const addressOf = (host: number): string => `192.0.2.${host + 1}`;
+const OWN_ADDRESS = addressOf(99);
+
+export class SwitchedNetwork {
+  private readonly owners: ChildProcess[] = [];
+  private tables = 0;
+
+  async open(hosts: number): Promise<void> {
+    if (Object.keys(networkInterfaces()).length > 0) throw new Error('this process needs a new network namespace');
+    await run('sh', ['-ec', `ip link add hub up type bridge; ip address add ${OWN_ADDRESS}/24 dev hub`]);
+    // by default a bridge changes its address when it gets a port
+    await run('ip', ['link', 'set', 'hub', 'address', '02:00:00:00:00:01']);
+    await Promise.all(Array.from({ length: hosts }, (_, host) => this.addHost(host)));
+  }
+
+  private async addHost(host: number): Promise<void> {
+    const owner = spawn('unshare', ['--net', 'sh', '-c', 'echo inside && exec cat']);
+    this.owners[host] = owner;
+    await once(owner.stdout, 'data');
+    await run('ip', `link add port${host} up master hub type veth peer name wire netns ${owner.pid}`.split(' '));
+    await this.runAt(host, `ip address add ${addressOf(host)}/24 dev wire; ip link set wire up; ip link set lo up`);
+  }
+
+  /** Arguments of nsenter. */
+  entering(host: number): string[] {
+    return ['--target', String(this.owners[host].pid), '--net'];
+  }
+
+  private runAt(host: number, script: string): Promise<unknown> {
+    return run('nsenter', [...this.entering(host), 'sh', '-ec', script]);
+  }
+
+  /** Applies the end of an nftables rule to the packets from `senders`, as they arrive at `receivers`. */
+  async filter(senders: readonly number[], receivers: readonly number[], action = 'drop'): Promise<Repair> {
+    const table = `ip fault${this.tables++}`;
+    const atReceivers = (rules: string) => Promise.all(receivers.map((host) => this.runAt(host, `nft '${rules}'`)));
+    await atReceivers(
+      `add table ${table}; add chain ${table} in { type filter hook input priority 0; };
+       add rule ${table} in ip saddr { ${senders.map(addressOf).join()} } ${action}`,
+    );
+    return () => atReceivers(`delete table ${table}`);
+  }
+
+  close(): void {
+    for (const owner of this.owners) owner.kill();
+  }
+}
