@@ -56,7 +56,8 @@ async function failDisk({ victim }: Scene): Promise<Repair> {
   victim.isTaken = true;
   victim.disk.cutPower();
   return async () => {
-    await victim.end('SIGKILL');
+    // a member ends if it must read its files and cannot
+    await victim.end('SIGKILL', /Raft cannot go on: .*(EIO|EROFS)/);
     await victim.disk.restore();
     await victim.start();
   };

@@ -73,11 +73,13 @@ export class GroupMachine {
     this.current?.signal(signal);
   }
 
-  async end(signal: 'SIGKILL' | 'SIGTERM'): Promise<void> {
+  /** `excuse`: a line of the log with which the server may have ended before. */
+  async end(signal: 'SIGKILL' | 'SIGTERM', excuse?: RegExp): Promise<void> {
     const server = this.current!;
     this.current = null;
     server.signal(signal);
     const exit = await server.exit();
+    if (exit.code === 1 && excuse?.test(server.log())) return;
     if (signal === 'SIGKILL' ? exit.signal !== signal : exit.code !== 0)
       throw new Error(`the server of host ${this.host} ended with ${JSON.stringify(exit)}`);
   }
