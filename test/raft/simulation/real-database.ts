@@ -1,4 +1,5 @@
 /** The product's commands, sessions, gate, keyspace, journals and outbox, as one worker without sockets. */
+import { giveBackPages } from '../../../native-free-shm/shared-bytes.ts';
 import type { Session } from '../../../src/command-api/session.ts';
 import { ANSWERED } from '../../../src/dispatch/command-replies.ts';
 import { Outbox, type OutputSink } from '../../../src/net/outbox.ts';
@@ -23,6 +24,9 @@ import {
   STALE_MS,
   shardOfKey,
 } from './simulation-parts.ts';
+
+// thousands of nodes come and go in this process
+giveBackPages();
 
 export const REAL_PARTS: NodeParts = {
   script: 'raft:simulate-real',
