@@ -8,7 +8,7 @@ const ROOT = new URL('../../../', import.meta.url);
 const TABLES = /admin\/settings-(memory|network|own|persistence|process|replication|tls)\.ts$/;
 
 /** Code names them, but does not act on them. */
-const ONLY_NAMED = ['daemonize'];
+const ONLY_NAMED = ['daemonize', 'cluster-enabled'];
 
 const code = ['src', 'workers']
   .flatMap((folder) => readdirSync(new URL(folder, ROOT), { recursive: true }).map((name) => `${folder}/${name}`))
