@@ -2,6 +2,8 @@
  * What a client gets while the disk refuses, under every policy: an answer to every read, a prompt and true one to the write that meets the
  * refusal, and MISCONF to those after it. Nobody waits without end. ARCHITECTURE.md has the same table.
  */
+import { rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
 import { type Plant, planted } from '../faults/planted-server.ts';
 import { decodeReply, ReplyError } from '../server/reply-reader.ts';
@@ -99,9 +101,8 @@ async function pipelineMeetsFullDisk(server: ServerProcess): Promise<void> {
   await writer.must('CONFIG', 'SET', 'appendfsync', 'always', 'durability-rule', '');
   await writer.must('RPUSH', '{p}taken', 'a', 'b', 'c');
   const script = "redis.call('SET', KEYS[1], 'by a script') return {1, 2}";
-  // its first run takes longer: the journal thread would meet the disk in the middle of the pipeline
-  await writer.must('EVAL', script, 1, '{p}read');
   await writer.must('SET', '{p}read', 'text');
+  writeFileSync(join(server.folder, NO_COMMITS), '');
   await cache.must('CLIENT', 'TRACKING', 'ON');
   await cache.must('GET', '{p}read');
   const waits = answer(waiter, 'BLPOP', '{p}waited', '0');
@@ -134,6 +135,7 @@ async function pipelineMeetsFullDisk(server: ServerProcess): Promise<void> {
   expect(await waits).toEqual(['{p}waited', 'element']);
   await waitUntil('the invalidation', () => cache.pushes.length > 0);
   expect(String(await writer.call('INFO', 'errorstats'))).toMatch(/errorstat_UNSAVED:count=\d/);
+  rmSync(join(server.folder, NO_COMMITS));
   failing!.end();
   await waitUntil('writes go on', async () => (await answer(cache, 'SET', 'other', '1')) === 'OK');
   for (const client of [writer, waiter, cache]) client.close();
@@ -146,6 +148,14 @@ const ONE_TURN: Plant = {
   replacement: 'const BATCH_MS = 10_000;',
 };
 
+/** While this file exists, the journal thread starts no group commit: it would meet the disk in the middle of the pipeline. */
+const NO_COMMITS = 'no-commits';
+const PAUSED_COMMITS: Plant = {
+  file: 'src/journal/committer.ts',
+  text: 'if (wanted || due)',
+  replacement: `if ((wanted || due) && !process.getBuiltinModule('fs').existsSync('${NO_COMMITS}'))`,
+};
+
 describeSkein('what clients get while the disk refuses', () => {
   test.each([
     [1, 'auto'],
@@ -154,7 +164,7 @@ describeSkein('what clients get while the disk refuses', () => {
   ])('workers %d, cross-shard %s', async (workers, crossShard) => {
     failing = new FailingCalls();
     let server = await servers.start({
-      ...planted([...failing.plants, ONE_TURN], failing.env),
+      ...planted([...failing.plants, ONE_TURN, PAUSED_COMMITS], failing.env),
       options: { appendonly: 'yes' },
       skeinOptions: { workers, shards: 2, 'cross-shard': crossShard },
     });

@@ -124,7 +124,7 @@ test('connections move to the owners of their keys', async () => {
   const { server, admin, info, reaches } = await start({ 'connection-routing': 'slot', 'cross-shard': 'ring' });
   // the first client is on worker 0, and key a in shard 1
   const work: [RespClient, Command[]][] = [];
-  for (const key of ['a', 'b']) work.push([await clientAfter(server), new Array(16).fill(['INCR', key])]);
+  for (const key of ['a', 'b']) work.push([await clientAfter(server), new Array(32).fill(['INCR', key])]);
   await work[0][0].must('INCR', 'a');
   expect(await info('owner_commands_perc')).toBe(0);
   const areAtHome = async (): Promise<boolean> => {
@@ -132,7 +132,8 @@ test('connections move to the owners of their keys', async () => {
     for (const [client, commands] of work) await client.pipeline(commands);
     return (await info('owner_commands_perc')) === 100;
   };
-  await workUntil(waitUntil('both are at home', areAtHome, undefined, 300), work);
+  // with pauses, because a busy worker would not take another connection
+  await waitUntil('both are at home', areAtHome, undefined, 50);
   await reaches('worker1_clients', 1);
 });
 
