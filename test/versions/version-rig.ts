@@ -1,4 +1,5 @@
 /** Two workers in this thread, with clients whose calls wait for their replies. The clock moves only when a test moves it. */
+import { dice } from '../checkers/concurrent-clients.ts';
 import { setHistoryRules } from '../../src/command-api/history-rules.ts';
 import { ShardMaintenance } from '../../src/dispatch/shard-maintenance.ts';
 import { decodeReply, type Reply } from '../server/reply-reader.ts';
@@ -45,9 +46,15 @@ export class Caller {
 
 export class VersionRig extends WorkerRig {
   private callers = 0;
+  private readonly roll = dice(1);
 
   constructor() {
     super({ workers: 2, shards: 3 });
+  }
+
+  /** The low bits of the rig's own numbers repeat so soon that SRANDMEMBER would never draw some members. */
+  override random32(): number {
+    return this.roll(2 ** 32);
   }
 
   caller(): Caller {

@@ -42,7 +42,8 @@ function snapshotAt(ctx: CommandContext, session: Session, args: Args, reply: Re
   const atMs = parseInteger(args.buf, args.starts[3], args.ends[3]);
   if (!(atMs > 0)) return reply.error(ERR.NOT_INTEGER);
   if (atMs > session.server.nowMs()) return reply.error('ERR The time is in the future');
+  const past = session.server.pasts.history(ctx, session, atMs);
   session.closePast();
-  session.past = session.server.pasts.history(ctx, session, atMs);
+  session.past = past;
   reply.ok();
 }

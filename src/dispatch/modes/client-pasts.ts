@@ -45,8 +45,9 @@ export class ClientPasts implements PastOpener {
     return this.access.versions.reduce((bytes, { blocks }) => bytes + blocks.neededBytes, 0);
   }
 
+  /** While a past is open. */
   get copies(): OldCopies {
-    return (this.oldCopies ??= new OldCopies(this.access.spaces));
+    return this.oldCopies!;
   }
 
   snapshot(ctx: CommandContext, session: Session): Past | null {
@@ -69,6 +70,8 @@ export class ClientPasts implements PastOpener {
   }
 
   private prepare(ctx: CommandContext, { server }: Session): void {
+    // without address space for it, this command fails and not a later read
+    this.oldCopies ??= new OldCopies(this.access.spaces);
     ctx.versions!.switchOn();
     this.limitBytes = snapshotMemoryBound(server.settings.number('snapshot-memory'), this.access.liveBytes());
   }
