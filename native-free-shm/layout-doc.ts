@@ -177,6 +177,7 @@ Old blocks for the snapshots of connections, in the store of the copy-on-write s
 Marks of the replication stream: src/replication/stream-marks.ts.
 The link of a replica to its master: src/replication/link-state.ts. Each database has a hidden twin, into which a replica loads: src/keyspace/keyspace.ts.
 Shard header and roots: src/shard/shared-memory.ts.
+With Raft, the region of each shard, and mode, status and read tickets of each region: src/raft/raft-memory.ts. The bytes of a round: src/raft/data-round.ts.
 `;
 }
 

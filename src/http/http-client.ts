@@ -4,12 +4,14 @@
  * HTTP requests are independent of each other. So a request that leaves something behind in the session (SELECT, WATCH, an open MULTI) ends
  * it, and so does another user, or a change of the user's password or rights.
  */
+
 import type { Socket } from 'node:net';
 import Denque from 'denque';
 import type { User } from '../acl/user.ts';
 import { authenticate, WRONG_PASSWORD } from '../command-api/authentication.ts';
 import { REPLY_MODE } from '../command-api/reply-mode.ts';
 import type { ServerContext, Session } from '../command-api/session.ts';
+import { READ_MODE } from '../raft/raft-memory.ts';
 import type { CommandConnection, HttpWorker, ReplyTaker } from './command-connection.ts';
 import { CommandFrames, type CommandWords } from './command-frames.ts';
 import type { Credentials } from './credentials.ts';
@@ -170,6 +172,8 @@ function isClean(session: Session, user: User | null): boolean {
     session.tracking === null &&
     session.name === '' &&
     session.replyMode === REPLY_MODE.on &&
+    session.readMode === READ_MODE.standard &&
+    !session.hasMode &&
     !session.isSubscriber &&
     !session.isMonitor &&
     !session.noTouch &&

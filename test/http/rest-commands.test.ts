@@ -142,6 +142,10 @@ describe('several commands', () => {
       ['SET', 'a', 1],
     ]);
     expect(json).toEqual([{ result: null }, { result: null }, { result: 'OK' }]);
+    for (const mode of ['CLIENT SNAPSHOT ON', 'CLIENT ONCE s 2']) {
+      await one([mode.split(' ')]);
+      expect((await one([['SET', 'a', 2]])).json).toEqual([{ result: 'OK' }]);
+    }
     agent.destroy();
   });
 });

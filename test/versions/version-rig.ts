@@ -1,7 +1,8 @@
 /** Two workers in this thread, with clients whose calls wait for their replies. The clock moves only when a test moves it. */
-import { dice } from '../checkers/concurrent-clients.ts';
+
 import { setHistoryRules } from '../../src/command-api/history-rules.ts';
 import { ShardMaintenance } from '../../src/dispatch/shard-maintenance.ts';
+import { dice } from '../checkers/concurrent-clients.ts';
 import { decodeReply, type Reply } from '../server/reply-reader.ts';
 import { type RigClient, type RigWorker, WorkerRig } from '../unit/dispatch/worker-rig.ts';
 
