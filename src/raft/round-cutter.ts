@@ -8,11 +8,13 @@
  * Invariant 1: a round ends at heads that all shards had at one moment, between transactions. So each operation in the log has in front of
  *              it all operations that it may have seen (rule "a round is a moment").
  */
+
 import { ChainReader } from '../../native-free-shm/block-chain.ts';
 import { JournalControl } from '../journal/journal-control.ts';
 import { GLOBAL, type JournalMemory, JournalWords } from '../journal/journal-memory.ts';
 import type { ShardRange } from './core/raft-types.ts';
 import { PART_HEAD_BYTES, ROUND_HEAD_BYTES, writePartHead, writeRoundHead } from './data-round.ts';
+import { inSlices } from './long-work.ts';
 
 const TRIES_PER_NAP = 64;
 
@@ -58,7 +60,7 @@ export class RoundCutter {
       const length = this.lengthOf(i);
       if (length === 0) return start;
       at = writePartHead(round, at, this.first + i, length);
-      this.chains[i].copyOut(start, start + length, round, at);
+      inSlices(length, (from, to) => this.chains[i].copyOut(start + from, start + to, round, at + from));
       at += length;
       words.storeWritten(start + length);
       return start + length;

@@ -2,12 +2,14 @@
  * The server's data as the Raft thread uses it. This thread takes no latch, so a slow command cannot stop heartbeats. It cuts and commits in
  * shared memory; worker 0 applies rounds (round-queue.ts), and the acceptor does the rest (region-tasks.ts).
  */
+
 import { DOORBELL_WORDS, Doorbell } from '../../../native-free-shm/doorbell.ts';
 import { systemClock } from '../../env/clock.ts';
 import { JournalControl } from '../../journal/journal-control.ts';
 import type { JournalMemory } from '../../journal/journal-memory.ts';
 import type { DataPorts, RegionOutcome, RegionTask } from '../../messages/region-messages.ts';
 import type { Round, ShardRange } from '../../raft/core/raft-types.ts';
+import { inSlices } from '../../raft/long-work.ts';
 import { RaftWords, type RegionDescription, type RegionWords, STATUS, TICKET } from '../../raft/raft-memory.ts';
 import type { Done, RegionData, RegionStatus } from '../../raft/region-ports.ts';
 import { RoundCutter } from '../../raft/round-cutter.ts';
@@ -123,7 +125,8 @@ class LinkedRegion implements RegionData {
     let length = 0;
     const ends = rounds.map(({ bytes }) => (length += bytes.length));
     const all = Buffer.allocUnsafeSlow(length);
-    for (const [i, { bytes }] of rounds.entries()) all.set(bytes, ends[i] - bytes.length);
+    for (const [i, { bytes }] of rounds.entries())
+      inSlices(bytes.length, (from, to) => all.set(bytes.subarray(from, to), ends[i] - bytes.length + from));
     const send = (): void => {
       this.appliedAtMs = systemClock.steadyMs();
       const id = link.expect((outcome) => done(errorOf(outcome)));

@@ -4,12 +4,11 @@
  * A crash can tear only the rounds of the last write, in any order of their pages. So a bad round is damage if a later segment, a round of a
  * later write, or a seal follows it.
  */
+
 import { closeQuietly, type Files, OPEN, readFully } from '../../env/files.ts';
+import { inSlices } from '../long-work.ts';
 import { ALIGNMENT, decodeHeader, decodeRound, HEADER_BYTES, recordBytes } from './round-record.ts';
 import { damage } from './store-disk.ts';
-
-/** Node.js reads less than 2 GiB in one call. */
-const MOST_READ_BYTES = 2 ** 30;
 
 export class Segment {
   readonly first: number;
@@ -48,10 +47,7 @@ export function readRange(files: Files, path: string, start: number, end: number
   const fd = files.open(path, OPEN.read);
   try {
     const bytes = Buffer.alloc(Math.max(0, Math.min(end, files.size(fd)) - start));
-    for (let at = 0; at < bytes.length; at += MOST_READ_BYTES) {
-      const part = bytes.subarray(at, at + MOST_READ_BYTES);
-      readFully(files, fd, part, part.length, start + at);
-    }
+    inSlices(bytes.length, (from, to) => readFully(files, fd, bytes.subarray(from, to), to - from, start + from));
     return bytes;
   } finally {
     closeQuietly(files, fd);

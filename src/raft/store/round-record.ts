@@ -1,14 +1,14 @@
 /** A round in a log segment: a header, its bytes, and zeros up to a multiple of 8. FORMATS.md has the table. */
+
 import { crc32 } from 'node:zlib';
 import { ROUND_KINDS, type Round } from '../core/raft-types.ts';
+import { inSlices } from '../long-work.ts';
 
 const AT = { headerSum: 0, bodySum: 4, index: 8, term: 14, length: 20, kind: 26, place: 28 } as const;
 export const HEADER_BYTES = 32;
 export const ALIGNMENT = 8;
 /** The kind of a header without a round. It says that all before it was synced. */
 export const SEAL = 0xffff;
-/** zlib counts bytes in 32 bits. */
-const MOST_SUMMED_BYTES = 2 ** 30;
 
 export interface RecordHeader {
   readonly index: number;
@@ -27,8 +27,7 @@ export function recordBytes(length: number): number {
 
 export function bodySumOf(bytes: Uint8Array): number {
   let sum = 0;
-  for (let at = 0; at < bytes.length; at += MOST_SUMMED_BYTES)
-    sum = crc32(bytes.subarray(at, at + MOST_SUMMED_BYTES), sum);
+  inSlices(bytes.length, (start, end) => (sum = crc32(bytes.subarray(start, end), sum)));
   return sum;
 }
 

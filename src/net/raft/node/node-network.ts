@@ -1,9 +1,11 @@
 /** The Raft port of a node, and the peers of its regions. */
-import type { Message } from '../../../raft/core/raft-types.ts';
+
+import type { Message, NodeId } from '../../../raft/core/raft-types.ts';
 import type { Peers } from '../../../raft/region-ports.ts';
 import { listenTcp } from '../../listener.ts';
 import type { FrameSocket } from '../peers/frame-socket.ts';
 import type { Hello } from '../peers/peer-handshake.ts';
+import { heartbeatOf } from '../peers/peer-link.ts';
 import { PeerLinks } from '../peers/peer-links.ts';
 import { PeerPort } from '../peers/peer-port.ts';
 import { transportOf } from '../peers/peer-transport.ts';
@@ -16,6 +18,9 @@ export class NodeNetwork {
   readonly port: PeerPort;
   readonly links: PeerLinks;
   private readonly thread: RaftThread;
+  /** By region and addressee: the last `append` or `appended`. */
+  private readonly lastSent = new Map<number, Map<NodeId, Message>>();
+  private repeatAtMs = 0;
 
   constructor(thread: RaftThread) {
     this.thread = thread;
@@ -51,8 +56,13 @@ export class NodeNetwork {
 
   peersOf(region: number): Peers {
     const { links, port } = this;
+    const lastSent = new Map<NodeId, Message>();
+    this.lastSent.set(region, lastSent);
     return {
-      send: (message) => this.send(region, message),
+      send: (message) => {
+        if (message.kind === 'append' || message.kind === 'appended') lastSent.set(message.to, message);
+        this.send(region, message);
+      },
       setMembers: (members) => links.setMembers(region, members),
       sendSnapshot(offer, path, done) {
         const member = links.member(offer.to);
@@ -60,6 +70,19 @@ export class NodeNetwork {
         sendSnapshot(() => port.dial(member, 'snapshot'), region, offer, path).then(() => done(null), done);
       },
     };
+  }
+
+  /** During long work. A repeated message is always safe, and keeps the other side from an election or from stepping down. */
+  repeatHeartbeats(): void {
+    const { nowMs, timing, regions } = this.thread;
+    if (nowMs() < this.repeatAtMs) return;
+    this.repeatAtMs = nowMs() + timing.heartbeatMs;
+    for (const { number, status } of regions.all) {
+      for (const message of this.lastSent.get(number)!.values()) {
+        if (message.kind !== 'append') this.send(number, message);
+        else if (status.role === 'leader') this.send(number, heartbeatOf(message));
+      }
+    }
   }
 
   /** It still stores rounds and votes for others. */

@@ -1,10 +1,12 @@
 /** The Raft thread: gives the regions their files, links, data and time. */
+
 import type { MessagePort } from 'node:worker_threads';
 import { redirectsByMoved } from '../../../admin/settings-raft.ts';
 import { SettingsStore } from '../../../admin/settings-store.ts';
 import { systemClock } from '../../../env/clock.ts';
 import { DamageError } from '../../../persistence/damage.ts';
 import type { NodeId, ShardRange, Timing } from '../../../raft/core/raft-types.ts';
+import { betweenSlices } from '../../../raft/long-work.ts';
 import { RaftWords } from '../../../raft/raft-memory.ts';
 import type { RegionHost, RegionPorts } from '../../../raft/region-ports.ts';
 import { Regions } from '../../../raft/regions.ts';
@@ -44,6 +46,8 @@ export class RaftThread implements RegionHost {
   private readonly dataLink: DataLink;
   private readonly words: RaftWords;
   private readonly stuckThreads: StuckThreads;
+  private tickedAtMs = 0;
+  private skipsTick = false;
 
   constructor(data: RaftThreadData, acceptor: MessagePort) {
     const { memory, identity } = data;
@@ -87,8 +91,8 @@ export class RaftThread implements RegionHost {
     this.regions.start(this.stores.regionNumbers());
     this.publishNode();
     this.dataLink.listen(() => this.regions.wake());
-    // after a stall of this thread, the messages that wait come first: they may prevent an election
-    setInterval(() => this.defer(() => this.regions.tick()), this.timing.heartbeatMs / TICKS_PER_HEARTBEAT);
+    betweenSlices(() => this.network.repeatHeartbeats());
+    setInterval(() => this.tick(), this.timing.heartbeatMs / TICKS_PER_HEARTBEAT);
     setInterval(() => this.upkeep(), UPKEEP_MS);
   }
 
@@ -96,6 +100,15 @@ export class RaftThread implements RegionHost {
     await this.requests.finishRounds();
     this.regions.stop();
     this.stores.seal();
+  }
+
+  /** After a stall of this thread, the messages that wait come first: they may prevent an election. */
+  private tick(): void {
+    const nowMs = this.nowMs();
+    this.skipsTick = !this.skipsTick && nowMs - this.tickedAtMs > this.timing.electionMs / 2;
+    this.tickedAtMs = nowMs;
+    if (this.skipsTick) this.network.repeatHeartbeats();
+    else this.regions.tick();
   }
 
   private upkeep(): void {

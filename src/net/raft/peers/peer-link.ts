@@ -23,6 +23,11 @@ interface WaitingFrame {
   bytes: number;
 }
 
+/** It fits every log. */
+export function heartbeatOf(message: Append): Append {
+  return { ...message, rounds: [], previousIndex: 0, previousTerm: 0 };
+}
+
 /** The frames of a long message. */
 function* inPieces(region: number, parts: Uint8Array[], bytes: number): Generator<WaitingFrame> {
   const length = Buffer.alloc(LENGTH_BYTES);
@@ -67,7 +72,7 @@ export class PeerLink {
     const hasRounds = message.kind === 'append' && message.rounds.length > 0;
     // a heartbeat must not name a round that it overtakes: the follower would ask for it again
     if (message.kind === 'append' && !hasRounds && waiting.some((frame) => frame.region === region))
-      message = { ...message, previousIndex: 0, previousTerm: 0 };
+      message = heartbeatOf(message);
     const parts = encodeMessage(region, message);
     let bytes = 0;
     for (const part of parts) bytes += part.length;
@@ -75,13 +80,14 @@ export class PeerLink {
     if (!hasRounds || (wasIdle && bytes <= MOST_FRAME_BYTES && !frames.socket.writableNeedDrain))
       return frames.send(FRAME.message, parts, bytes);
     // the leader counts this message as a heartbeat, but it may take long to arrive
-    this.send(region, { ...(message as Append), rounds: [], previousIndex: 0, previousTerm: 0 });
+    this.send(region, heartbeatOf(message as Append));
     if (this.waitingBytes > MOST_WAITING_BYTES) return;
     for (const frame of inPieces(region, parts, bytes)) {
       waiting.push(frame);
       this.waitingBytes += frame.bytes;
     }
-    if (wasIdle) this.sendWaiting();
+    // not in this turn: a full socket would hold back the heartbeats between slices (src/raft/long-work.ts)
+    if (wasIdle) setImmediate(() => this.sendWaiting());
   }
 
   private sendWaiting(): void {

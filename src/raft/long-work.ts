@@ -1,0 +1,19 @@
+/**
+ * To copy, read or sum a round of a gigabyte takes longer than an election timeout. Such work goes in slices, and between them the Raft thread
+ * shows the other members that it is alive.
+ */
+const SLICE_BYTES = 2 ** 20;
+
+let showLife = (): void => {};
+
+/** For the calling thread. `run` is called in the middle of a turn, so it must not change a region. */
+export function betweenSlices(run: () => void): void {
+  showLife = run;
+}
+
+export function inSlices(bytes: number, work: (start: number, end: number) => void): void {
+  for (let start = 0; start < bytes; start += SLICE_BYTES) {
+    if (start > 0) showLife();
+    work(start, Math.min(start + SLICE_BYTES, bytes));
+  }
+}
