@@ -62,7 +62,7 @@ describe.each([1, 4])('keys in %i shards', (shards) => {
     expect(server.run('OBJECT', 'NONE', 'int')).toBe("-ERR unknown subcommand 'NONE'. Try OBJECT HELP.\r\n");
     expect(server.run('OBJECT')).toBe("-ERR wrong number of arguments for 'object' command\r\n");
     expect(server.run('OBJECT', 'ENCODING')).toBe("-ERR wrong number of arguments for 'object|encoding' command\r\n");
-    expect(server.run('OBJECT', 'HELP')).toMatch(/^\*11\r\n\+OBJECT <subcommand>/);
+    expect(server.run('OBJECT', 'HELP')).toMatch(/^\*13\r\n\+OBJECT <subcommand>/);
   });
 
   it('MEMORY USAGE is what the blocks of the key take', () => {
