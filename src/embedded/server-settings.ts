@@ -296,30 +296,4 @@ export interface ServerSettings {
   'cluster-announce-bus-port'?: number;
   /** How CLUSTER SLOTS and SHARDS name the nodes. Default: ip. */
   'cluster-preferred-endpoint-type'?: 'ip' | 'hostname' | 'unknown-endpoint';
-  /** Be a member of a Raft group. The first start without raft-join makes a new group. Default: no. */
-  raft?: boolean | 'yes' | 'no';
-  /** host:port where any member serves clients. The first start joins its group. Turns raft on. Default: none. */
-  'raft-join'?: string;
-  /** The id of a group that has lost its majority for good. This member makes a new group with its data. Default: none. */
-  'raft-rescue'?: string;
-  /** TCP port for the other members. 0 = port + 10000. Default: 0. */
-  'raft-port'?: number;
-  /** Regions split until there are this many, and never merge. One voter with this setting is enough. Default: 1. */
-  'raft-regions'?: number;
-  /** A follower passes commands on to the leader, or answers MOVED. Default: proxy. */
-  'raft-redirect'?: 'proxy' | 'moved';
-  /** Milliseconds that a command waits for a leader before CLUSTERDOWN. Default: 3000. */
-  'raft-wait'?: number;
-  /** Greatest age in milliseconds of what a follower shows after READONLY. Default: 1000. */
-  'raft-max-staleness'?: number;
-  /** The name of the master for Sentinel clients. Default: mymaster. */
-  'raft-name'?: string;
-  /** Milliseconds without a leader, at least, before an election. The first member sets it for the group. Default: 600. */
-  'raft-election-timeout'?: number;
-  /** A region takes a snapshot when its log has grown by this, and by the size of its last snapshot. Default: 67108864. */
-  'raft-snapshot-after'?: number | string;
-  /** Log that stays before a snapshot, for members that are behind. Default: 67108864. */
-  'raft-log-keep'?: number | string;
-  /** How the leader confirms reads, unless CLIENT CONSISTENCY says otherwise. Default: index. */
-  'raft-reads'?: 'log' | 'index' | 'lease';
 }

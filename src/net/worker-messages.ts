@@ -5,6 +5,8 @@ import type { ToWorker } from '../messages/thread-messages.ts';
 import { listenUnix } from './listener.ts';
 import type { MessageHandlers } from './message-handlers.ts';
 import { endIfIdle } from './pool/worker-end.ts';
+import { RoundQueue } from './raft/round-queue.ts';
+import { REGION_STEPS } from './raft/worker-regions.ts';
 import { swapData } from './replica/data-swap.ts';
 import type { WorkerThread } from './worker-thread.ts';
 
@@ -74,12 +76,10 @@ export function workerHandlers(worker: WorkerThread): MessageHandlers<ToWorker> 
       if (hasNewMaster) worker.blocked.endWrites();
       worker.masterLink?.follow();
     },
-    'apply-from': async ({ port }) => {
-      const { RoundQueue } = await import('./raft/round-queue.ts');
+    'apply-from': ({ port }) => {
       worker.rounds = new RoundQueue(worker, port);
     },
     'region-step': async ({ step, shards }) => {
-      const { REGION_STEPS } = await import('./raft/worker-regions.ts');
       await REGION_STEPS[step](worker, shards);
       control.send({ kind: 'region-stepped' });
     },
