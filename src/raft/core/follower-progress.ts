@@ -17,6 +17,8 @@ export class FollowerProgress {
   removedAtMs = Infinity;
   /** No snapshot goes to it before this time; Infinity while one is on its way. */
   snapshotAtMs = -Infinity;
+  /** Snapshots that it has got since `match` last moved. */
+  unusedSnapshots = 0;
   needsMessage = false;
   /** Sent, and not acknowledged. */
   bytesInFlight = 0;
@@ -50,6 +52,7 @@ export class FollowerProgress {
   }
 
   acknowledged(index: number): void {
+    if (index > this.match) this.unusedSnapshots = 0;
     this.match = Math.max(this.match, index);
     while (this.inFlight.length > 0 && this.inFlight[0].lastIndex <= index)
       this.bytesInFlight -= this.inFlight.shift()!.bytes;

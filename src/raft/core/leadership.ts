@@ -16,6 +16,8 @@ import {
 const NO_ROUNDS: readonly Round[] = [];
 /** A follower may have this many full messages unacknowledged. */
 const WINDOW_MESSAGES = 8;
+/** In election timeouts. */
+const MAX_SNAPSHOT_PAUSE = 16;
 
 export class Leadership {
   readonly term: number;
@@ -140,9 +142,12 @@ export class Leadership {
     return NOBODY;
   }
 
-  snapshotEnded(to: NodeId, nowMs: number): void {
+  /** A busy follower installs a snapshot late, so the pause before it gets the file again doubles. */
+  snapshotEnded(to: NodeId, hasArrived: boolean, nowMs: number): void {
     const follower = this.follower(to);
-    if (follower) follower.snapshotAtMs = nowMs + this.options.timing.electionMs;
+    if (!follower) return;
+    const elections = hasArrived ? Math.min(2 ** ++follower.unusedSnapshots, MAX_SNAPSHOT_PAUSE) : 1;
+    follower.snapshotAtMs = nowMs + elections * this.options.timing.electionMs;
   }
 
   /** A commit travels with the next round. Only if none comes up to the tick does it get a message of its own. */

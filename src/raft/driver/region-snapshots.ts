@@ -126,7 +126,7 @@ export class RegionSnapshots {
       this.sending--;
       if (error) this.region.report(`could not send the snapshot to node ${to}: ${error.message}`);
       this.retryAtMs = host.nowMs() + host.timing.electionMs;
-      leadership.snapshotEnded(to, host.nowMs());
+      leadership.snapshotEnded(to, error === null, host.nowMs());
     });
   }
 

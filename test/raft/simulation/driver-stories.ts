@@ -201,6 +201,19 @@ export const STORIES = {
     }
   },
 
+  'a node that loads gets the snapshot only a few times'(group) {
+    group.node(3).crash();
+    group.ask(1, set(0, 1));
+    group.saveSnapshot(1);
+    group.until('node 2 to rest', () => group.region(2).status.applied === group.region(1).status.lastIndex);
+    group.conditions.workMs = 1e9;
+    group.restart(3);
+    group.time.pass(40 * TIMING.electionMs);
+    assert.equal(group.countNotes('sends the snapshot'), 5);
+    group.conditions.workMs = CALM.workMs;
+    group.restart(3);
+  },
+
   'a leader whose disk hangs hands over'(group) {
     group.conditions.syncMs = 1e9;
     group.conditions.latencyMs = 20;

@@ -53,13 +53,15 @@ export class SimulatedNetwork {
 
   private sendSnapshot(sender: SimulatedProcess, region: number, offer: SnapshotOffer, file: Buffer, done: Done): void {
     const takesMs = this.group.time.between(1, 60);
+    let hasArrived = false;
     this.carry(sender, offer.to, region, takesMs, (target, { disk }) => {
       if (disk.state !== 'ok') return;
       const path = target.store.newSnapshotPath();
       disk.writeFile(path, file);
+      hasArrived = true;
       target.receiveSnapshot(offer, path);
     });
-    sender.after(takesMs, () => done(null));
+    sender.after(takesMs + 3 * this.delayMs(), () => done(hasArrived ? null : new Error('no answer')));
   }
 
   private carry(sender: SimulatedProcess, to: NodeId, region: number, extraMs: number, deliver: Delivery): void {
