@@ -198,6 +198,8 @@ export class Snapshots {
       access.snapshotMemory.setBound(0);
       this.busy = false;
     }
+    this.parts.saves[SAVE.keysTotal] = cut.keys;
+    this.parts.saves[SAVE.keysDone] = 0;
     return agreed ? cut : null;
   }
 
@@ -235,8 +237,6 @@ export class Snapshots {
   async write(cut: Cut, files: SaveTask['files'], isWhole: boolean, forStock = false): Promise<SaveResult> {
     const { settings, shared, access, thread, aux, saves } = this.parts;
     this.readDelay();
-    saves[SAVE.keysTotal] = cut.keys;
-    saves[SAVE.keysDone] = 0;
     const task: SaveTask = {
       shared,
       thread,
