@@ -225,10 +225,11 @@ export class CommandContext {
 
   /** After each command: stages the command itself as a record, if it changed something and named no effects. */
   stageEffects(command: Command | null): void {
-    if (this.owesHistory) this.versions!.storeHistory();
     this.counters[COUNTER.changes] += this.dirty;
     if (this.dirty > 0 && !this.hasExplicitEffects && command !== null) this.records.takeCommand(this, command);
     if (this.rules !== null) this.records.endCommand(this);
+    // in the order of the changes: the command may have deleted or renamed the history itself
+    if (this.owesHistory) this.versions!.storeHistory();
   }
 
   /**

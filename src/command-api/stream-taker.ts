@@ -53,7 +53,7 @@ export class StreamTaker extends RecordTaker implements RecordWriter {
       return;
     }
     // EXEC and scripts, where no command may block, reuse their arguments before they publish
-    if (ctx.mayBlock && this.staged.count === 0) this.only = args;
+    if (ctx.mayBlock && this.staged.count === 0 && !ctx.owesHistory) this.only = args;
     else this.staged.start(db).raw(args.buf, args.frameStart, args.frameEnd);
   }
 
