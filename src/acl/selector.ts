@@ -89,6 +89,10 @@ export class Selector {
     return this.allKeys || this.keyPatterns.some((one) => (one.use & KEY_USE.read) !== 0 && one.pattern.text === '*');
   }
 
+  get writesSomeKeys(): boolean {
+    return this.allKeys || this.keyPatterns.some((one) => (one.use & KEY_USE.write) !== 0);
+  }
+
   /** `isPattern`: the client subscribes to a pattern, which must be one of the allowed patterns itself. */
   allowsChannel(buf: Buffer, start: number, end: number, isPattern: boolean): boolean {
     if (this.allChannels) return true;

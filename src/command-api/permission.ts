@@ -54,6 +54,13 @@ export function mayReadAllKeys(user: User, command: Command, args: Args): boolea
   return user.selectors.some((one) => one.readsAllKeys && selectorDenial(one, command, args) === ALLOWED);
 }
 
+/** False: the user can only read. */
+export function mayWriteSomeKey({ user, server }: Session): boolean {
+  const hasWriteCommand = (selector: Selector): boolean =>
+    server.commands.byId.some(({ isWrite, id, aclId }) => isWrite && id === aclId && selector.allowsCommand(id));
+  return user.isUnrestricted || user.selectors.some((one) => one.writesSomeKeys && hasWriteCommand(one));
+}
+
 function selectorDenial(selector: Selector, command: Command, args: Args): number {
   if (!allowsCommand(selector, command, args)) return DENIED.command * PER_REASON;
   // a hidden subcommand (DEBUG OBJECT) has no keys of its own in Redis

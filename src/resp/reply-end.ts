@@ -29,3 +29,30 @@ export function replyEnd(buf: Uint8Array, start: number): number {
   }
   return pos;
 }
+
+const FIRST_LINE = /(?:[+-][^\r\n]*|[:(]-?\d+|,[\w.+-]+|#[tf]|_|[$*]-1|[$=*~%](\d{1,9}))\r\n/y;
+/** Some readers of replies are recursive. */
+const MOST_DEPTH = 128;
+
+/** Are these bytes exactly one reply? `replyEnd` and other readers trust their input, so bytes that a client can write must pass this first. */
+export function isOneReply(bytes: Buffer, resp: number): boolean {
+  const text = bytes.toString('latin1');
+  let pos = 0;
+  const passReply = (depth: number): boolean => {
+    FIRST_LINE.lastIndex = pos;
+    const line = FIRST_LINE.exec(text);
+    if (line === null || depth > MOST_DEPTH || (resp === 2 && !'+-:$*'.includes(text[pos]))) return false;
+    const follows = BY_TYPE[bytes[pos]];
+    pos = FIRST_LINE.lastIndex;
+    if (line[1] === undefined) return true;
+    const count = Number(line[1]);
+    if (follows === FOLLOWED_BY.bytes) {
+      pos += count + 2;
+      return text.startsWith('\r\n', pos - 2);
+    }
+    for (let left = follows === FOLLOWED_BY.pairs ? 2 * count : count; left > 0; left--)
+      if (!passReply(depth + 1)) return false;
+    return true;
+  };
+  return passReply(0) && pos === text.length;
+}

@@ -45,6 +45,16 @@ describe('CLIENT ONCE', () => {
     expect(b.line('MGET k other')).toEqual(['2', null]);
   });
 
+  test.each(['+', '*2\r\n:1\r\n', '$9\r\nx\r\n', ':1\r\n:2\r\n', '>0\r\n', `${'*1\r\n'.repeat(9999)}:1\r\n`])(
+    'forged reply %# is not sent',
+    (forged) => {
+      a.line('CLIENT ONCE s 1; INCR k');
+      const [key] = b.line('SELECT 1; KEYS *') as string[];
+      b.call('SET', key, (b.call('GET', key) as string).slice(0, -4) + forged);
+      expect(a.line('CLIENT ONCE s 1; INCR k')).toMatchObject(failure('NOREPLY'));
+    },
+  );
+
   test('a session lapses', () => {
     a.line('CLIENT ONCE s 1; INCR k; CLIENT ONCE s 2; INCR k');
     rig.nowMs += 3_599_999;

@@ -124,6 +124,34 @@ test('users have their own sessions, and no past gives them more rights', async 
   );
 });
 
+test('sessions get around neither the rights of a reader nor maxmemory', async () => {
+  const server = await start();
+  const [admin, user] = [await server.connect(), await server.connect()];
+  for (const rights of ['%R~* +@all', '~* +@all -@write']) {
+    await line(admin, `ACL SETUSER u reset on nopass ${rights}`);
+    expect(await line(user, 'AUTH u x; CLIENT ONCE s 1; MULTI; ECHO x; EXEC')).toMatchObject(failure('NOPERM'));
+  }
+  for (let i = 0; i < 10; i++) await line(admin, `CLIENT ONCE ${i} 1; RPUSH jobs job`);
+  await line(admin, 'CONFIG SET maxmemory 1');
+  await eventually('writes are refused', async () => (await line(admin, 'SET x 1')) !== 'OK');
+  const long = (session: number) => line(admin, `CLIENT ONCE ${session} 2; EVAL return(string.rep('x',1e6)) 0`);
+  for (let i = 0; i < 10; i++) await long(i);
+  const repeated = [];
+  for (let i = 0; i < 10; i++) repeated.push(await long(i));
+  expect(repeated.find((reply) => typeof reply !== 'string')).toMatchObject(failure('NOREPLY'));
+  expect(await line(admin, 'CLIENT ONCE 9 3; LPOP jobs; CLIENT ONCE 9 3; LPOP jobs')).toBe('job');
+});
+
+test('the journal repeats commands that change both a key and its history', async () => {
+  const server = await start({ appendonly: 'yes', 'enable-debug-command': 'yes' });
+  const client = await server.connect();
+  await client.must('CONFIG', 'SET', 'history-rule', '* 1h');
+  await line(client, 'SET a 1; DEL a {a}:history; SET {b}:history text; RENAME {b}:history b');
+  const digest = await client.must('DEBUG', 'DIGEST');
+  await client.must('DEBUG', 'LOADAOF');
+  expect(await client.must('DEBUG', 'DIGEST')).toBe(digest);
+});
+
 test('at snapshot-memory the oldest reader ends, and sessions and histories are not evicted', async () => {
   const server = await start({ 'snapshot-memory': '2mb' });
   const [writer, older, newer] = await Promise.all([0, 1, 2].map(() => server.connect()));

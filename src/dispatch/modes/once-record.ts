@@ -10,11 +10,13 @@ import { createHash } from 'node:crypto';
 import type { Command } from '../../command-api/command.ts';
 import type { CommandContext } from '../../command-api/command-context.ts';
 import { ERR } from '../../command-api/errors.ts';
+import { mayWriteSomeKey } from '../../command-api/permission.ts';
 import type { Session } from '../../command-api/session.ts';
 import { TYPE_STRING } from '../../keyspace/entry.ts';
 import type { Keyspace } from '../../keyspace/keyspace.ts';
 import { sessionKey } from '../../keyspace/own-keys.ts';
 import type { Args } from '../../resp/args.ts';
+import { isOneReply } from '../../resp/reply-end.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { scriptSha } from '../../scripting/script-sha.ts';
 
@@ -23,6 +25,7 @@ const OLD_NUMBER = 'OLDSEQ The session has run a request with a higher number';
 const OTHER_REQUEST = 'ERR The session has run another request with this number';
 const OTHER_PROTOCOL = 'NOREPLY The request has run, and its reply is kept in the other protocol';
 const REPLY_NOT_KEPT = Buffer.from('-NOREPLY The request has run, but its reply was not kept\r\n');
+const ONLY_READS = 'NOPERM CLIENT ONCE stores a key, and this user may write none';
 const FOREIGN_VALUE = 'ERR The key of the session has a value that CLIENT ONCE has not written';
 
 const HEAD = /^(\d+) (\S+) ([23]) (?=.)/;
@@ -41,6 +44,8 @@ export class OnceRecord {
   private readonly key: Buffer;
   private readonly hash: number;
   private readonly digest: string;
+  /** Of the record that this request replaces. */
+  private oldBytes = 0;
 
   /** `request`: its commands. Needs no latch. */
   constructor(ctx: CommandContext, session: Session, request: Iterable<[Command, Args]>) {
@@ -61,6 +66,7 @@ export class OnceRecord {
   /** The stored reply or an error; null: the request must run. `isFull`: maxmemory allows no new session. */
   answer(resp: number, isFull: boolean): Buffer | string | null {
     const { ks, number } = this;
+    if (!mayWriteSomeKey(this.session)) return ONLY_READS;
     const h = this.find();
     if (h === 0 || this.ctx.isExpired(ks, h)) {
       if (number !== 1) return NO_SESSION;
@@ -69,12 +75,15 @@ export class OnceRecord {
     if (ks.typeOf(h) !== TYPE_STRING) return FOREIGN_VALUE;
     ks.value(h);
     const stored = ks.vBuf.subarray(ks.vStart, ks.vEnd);
+    this.oldBytes = stored.length;
     const head = HEAD.exec(stored.toString('latin1', 0, MOST_HEAD_BYTES));
     if (head === null) return FOREIGN_VALUE;
     if (number > Number(head[1])) return this.refuseWithoutRoom();
     if (number < Number(head[1])) return OLD_NUMBER;
     if (head[2] !== this.digest) return OTHER_REQUEST;
-    return Number(head[3]) === resp ? stored.subarray(head[0].length) : OTHER_PROTOCOL;
+    if (Number(head[3]) !== resp) return OTHER_PROTOCOL;
+    const reply = stored.subarray(head[0].length);
+    return isOneReply(reply, resp) ? reply : REPLY_NOT_KEPT;
   }
 
   private hasRoom(bytes: number): boolean {
@@ -86,11 +95,11 @@ export class OnceRecord {
     return this.hasRoom(SLACK_BYTES) ? null : ERR.OOM;
   }
 
-  /** After the request. Its reply begins at `start`. */
-  store(reply: ReplyWriter, start: number, mayKeep: boolean): void {
+  /** After the request. Its reply begins at `start`. Returns by how many bytes the record has grown. */
+  store(reply: ReplyWriter, start: number, mayKeep: boolean, mostGrowth: number): number {
     const { ctx, ks, db, key } = this;
     const bytes = reply.pos - start + ctx.large.pinnedBytes;
-    const isKept = mayKeep && bytes <= MOST_REPLY_BYTES && this.hasRoom(bytes);
+    const isKept = mayKeep && bytes <= Math.min(MOST_REPLY_BYTES, this.oldBytes + mostGrowth) && this.hasRoom(bytes);
     if (isKept && ctx.large.active) ctx.large.finish(reply);
     const head = Buffer.from(`${this.number} ${this.digest} ${reply.resp} `);
     const value = Buffer.concat([head, isKept ? reply.buf.subarray(start, reply.pos) : REPLY_NOT_KEPT]);
@@ -103,6 +112,7 @@ export class OnceRecord {
     record.argText('PXAT');
     record.argNumber(deadline);
     ctx.signalKeyEvent(ks, db, key, 0, key.length, null);
+    return value.length - this.oldBytes;
   }
 }
 

@@ -27,6 +27,9 @@ const AFTER_BAD_ONCE = 'ERR The request has not run, because CLIENT ONCE has fai
 const HISTORY_IS_FIXED = 'SNAPSHOT A connection cannot write after CLIENT SNAPSHOT AT';
 const NO_TRACKING = 'SNAPSHOT A connection with CLIENT TRACKING cannot read a snapshot';
 
+/** Over maxmemory, the stored replies of one worker may grow this much, so that clients can still empty their queues. */
+const SPARE_BYTES = 2 * 2 ** 20;
+
 type KeyVisitor = (shard: number, db: number, hash: number, key: Buffer, isWritten: boolean) => boolean;
 
 /** The error for a command that cannot follow CLIENT ONCE, or null. */
@@ -46,6 +49,7 @@ export class SessionModes {
   private readonly atomicBatch: AtomicBatch;
   private readonly facts: GateFacts;
   private readonly pasts: ClientPasts;
+  private spareBytes = SPARE_BYTES;
   // the running request
   private session!: Session;
   private command!: Command;
@@ -187,8 +191,9 @@ export class SessionModes {
     if (once === null) return;
     // a user who may read all keys must not find the reply of CONFIG GET in one
     const hasSecrets = this.session.multi?.commands.some(({ flagBits }) => (flagBits & FLAG.admin) !== 0);
+    if (!this.facts.overMemory()) this.spareBytes = SPARE_BYTES;
     try {
-      once.store(reply, mark, isWhole && !hasSecrets);
+      this.spareBytes -= once.store(reply, mark, isWhole && !hasSecrets, Math.max(this.spareBytes, 0));
     } catch (error) {
       executor.poison(error);
     }
