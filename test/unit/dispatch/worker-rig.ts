@@ -230,6 +230,7 @@ export class RigWorker {
         sizeLogs: new SizeLogs(slowLog, slowLog, rig.settings, () => rig.nowMs),
         hotKeys: new HotKeys(createHotKeys(1), 0, rig.settings, new HalfSipHash(1, 2), () => rig.nowMs),
         settings: rig.settings,
+        databases: DATABASES,
         clients,
         spaces: access.spaces,
         shards: options.shards,
