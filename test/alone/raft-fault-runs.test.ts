@@ -4,11 +4,13 @@
  *
  *   npm run raft:plants        all planted faults
  */
-import { describe, expect, test } from 'vitest';
-import type { Plant } from '../faults/planted-server.ts';
+import { beforeAll, describe, expect, test } from 'vitest';
+import { PLANTED_CODE_CACHE, type Plant } from '../faults/planted-server.ts';
 import { seedOf } from '../property-seed.ts';
 import { canRunFaults, type RunResult, runInNamespace } from '../raft/fault-runs/run-in-namespace.ts';
 import { planOf, type RunPlan } from '../raft/fault-runs/run-plan.ts';
+import { ask, RaftGroup } from '../raft/raft-group.ts';
+import { SKEIN_FROM_SOURCE } from '../server/server-command.ts';
 
 const SEED = seedOf('RAFT_FAULT_SEED');
 const MOST_ATTEMPTS = 8;
@@ -72,7 +74,17 @@ const SLOW: PlantedFault[] = [
 const smallPlan = (seed: number): RunPlan => ({ ...planOf(seed, 10), members: 3, machines: 4, electionMs: 600 });
 const reportOf = (result: RunResult): string => ('failure' in result ? `${result.failure}\n${result.logs}` : '');
 
+/** Only a server that ends in order saves its compiled code, and the runs kill theirs. */
+async function compileSources(): Promise<void> {
+  const start = { command: SKEIN_FROM_SOURCE, env: { NODE_COMPILE_CACHE: PLANTED_CODE_CACHE } };
+  const node = await new RaftGroup().add({}, start);
+  await ask(node, 'EVAL', 'return 1', 0);
+  await node.stop();
+}
+
 describe.skipIf(!(await canRunFaults()))('fault runs', { timeout: 900_000 }, () => {
+  beforeAll(compileSources);
+
   test.each([SEED, SEED + 1])('seed %i keeps all promises', async (seed) => {
     const replay = `RAFT_FAULT_SEED=${SEED} npx vitest run test/alone/raft-fault-runs -t 'seed ${seed}'`;
     expect(reportOf(await runInNamespace(smallPlan(seed))), replay).toBe('');

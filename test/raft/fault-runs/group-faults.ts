@@ -93,7 +93,12 @@ async function addMember({ group, victim }: Scene, spare: GroupMachine): Promise
 
 async function removeMember(scene: Scene): Promise<Repair> {
   const { group, victim } = scene;
-  const name = String(await victim.ask('CLUSTER', 'MYID'));
+  let name = '';
+  // it may still be starting
+  await group.until(`the id of host ${victim.host}`, async () => {
+    name = String(await victim.ask('CLUSTER', 'MYID'));
+    return /^(?!0{8})\w{40}$/.test(name);
+  });
   await order(scene, otherMember(scene), 'CLUSTER', 'FORGET', name);
   return async () => {
     victim.isMember = false;

@@ -9,7 +9,7 @@ import type { Repair } from './switched-network.ts';
 
 /** The group must serve this many operations after each repair. */
 const PROGRESS = 150;
-const MOST_EPISODES = 1000;
+const MOST_EXTRA_SECONDS = 600;
 /** Lines in the servers' logs which show that the faults have reached these paths. */
 const EFFECTS = {
   'snapshots installed': /installed the leader/g,
@@ -63,8 +63,10 @@ async function run(load: PacedLoad): Promise<RunResult> {
   const startMs = performance.now();
   const elapsed = () => (performance.now() - startMs) / 1000;
   const hasTime = () => elapsed() >= plan.seconds && load.answered >= LEAST_RATE * plan.seconds;
-  const isEnough = () => hasTime() && faults.length >= plan.faults && group.leaderChanges > 0;
-  for (let i = 0; i < MOST_EPISODES && !isEnough(); i++) await episode(load);
+  // a planted fault can keep the others from winning an election
+  const hasNewLeader = () => group.leaderChanges > 0 || plan.plants !== undefined;
+  const isEnough = () => hasTime() && faults.length >= plan.faults && hasNewLeader();
+  while (!isEnough() && elapsed() < plan.seconds + MOST_EXTRA_SECONDS) await episode(load);
   const totals = { seconds: elapsed(), operations: load.answered, faults, leaderChanges: group.leaderChanges };
   await load.finish();
   await group.untilSameData();
