@@ -51,7 +51,8 @@ const SLOW: PlantedFault[] = [
     {
       file: 'src/net/raft/node/thread-disk.ts',
       text: 'const beganMs =',
-      replacement: 'if (folder === null) return done(null); const beganMs =',
+      // the first rounds name the members
+      replacement: 'if ((this.syncs = (this.syncs ?? 0) + 1) > 10) return done(null); const beganMs =',
     },
   ],
   [

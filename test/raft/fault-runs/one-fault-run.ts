@@ -68,6 +68,7 @@ async function run(load: PacedLoad): Promise<RunResult> {
   const isEnough = () => hasTime() && faults.length >= plan.faults && hasNewLeader();
   while (!isEnough() && elapsed() < plan.seconds + MOST_EXTRA_SECONDS) await episode(load);
   const totals = { seconds: elapsed(), operations: load.answered, faults, leaderChanges: group.leaderChanges };
+  await group.untilAllVote();
   await load.finish();
   await group.untilSameData();
   const logs = group.machines.map((machine) => machine.log()).join('');
