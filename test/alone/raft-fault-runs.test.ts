@@ -49,10 +49,10 @@ const SLOW: PlantedFault[] = [
     'a log without syncs',
     ['power failure everywhere'],
     {
-      file: 'src/net/raft/node/thread-disk.ts',
-      text: 'const beganMs =',
+      file: 'src/raft/store/segment-log.ts',
+      text: 'disk.sync(fd,',
       // the first rounds name the members
-      replacement: 'if ((this.syncs = (this.syncs ?? 0) + 1) > 10) return done(null); const beganMs =',
+      replacement: '(next > 8 ? { sync: (...args) => args[2](null) } : disk).sync(fd,',
     },
   ],
   [

@@ -7,7 +7,7 @@ import { LEAST_RATE, type RunResult } from './run-in-namespace.ts';
 import { diceFor, pick, type RunPlan } from './run-plan.ts';
 import type { Repair } from './switched-network.ts';
 
-/** The group must serve this many operations after each repair. */
+/** The group must serve this many operations at the start, and after each repair. */
 const PROGRESS = 150;
 const MOST_EXTRA_SECONDS = 600;
 /** Lines in the servers' logs which show that the faults have reached these paths. */
@@ -54,8 +54,12 @@ async function episode(load: PacedLoad): Promise<void> {
   group.note('repair');
   for (const repair of repairs) await repair?.();
   for (const machine of group.machines) machine.isTaken = false;
+  await untilWorking(load);
+}
+
+async function untilWorking(load: PacedLoad): Promise<void> {
   const goal = load.answered + PROGRESS;
-  await group.until('progress after the repair', () => load.answered >= goal);
+  await group.until('progress without a fault', () => load.answered >= goal);
   await group.untilLed();
 }
 
@@ -66,6 +70,7 @@ async function run(load: PacedLoad): Promise<RunResult> {
   // a planted fault can keep the others from winning an election
   const hasNewLeader = () => group.leaderChanges > 0 || plan.plants !== undefined;
   const isEnough = () => hasTime() && faults.length >= plan.faults && hasNewLeader();
+  await untilWorking(load);
   while (!isEnough() && elapsed() < plan.seconds + MOST_EXTRA_SECONDS) await episode(load);
   const totals = { seconds: elapsed(), operations: load.answered, faults, leaderChanges: group.leaderChanges };
   await group.untilAllVote();
