@@ -14,9 +14,9 @@ const RESULTS = /^ERR (no such key|value is not an integer)/;
 const CLOSED = new ReplyError('CLOSED by the server');
 const LINEARIZABLE = ['LOG', 'INDEX', 'LEASE'];
 /** A machine with this many open requests gets further ones slowly. They must go on: a stale read is sent after another leader's write. */
-const CROWD = 6;
+const CROWD = 16;
 const CROWDED_PAUSE_MS = 100;
-const MOST_OPEN = 50;
+const MOST_OPEN = 60;
 
 /** Throws at an error that no client should get. */
 export function outcomeOf(reply: Reply): Outcome {
