@@ -57,7 +57,7 @@ async function failDisk({ victim }: Scene): Promise<Repair> {
   victim.disk.cutPower();
   return async () => {
     // a member ends if it must read its files and cannot
-    await victim.end('SIGKILL', /Raft cannot go on: .*(EIO|EROFS)/);
+    await victim.end('SIGKILL', /(Raft cannot go on|The data cannot be loaded): .*(EIO|EROFS)/);
     await victim.disk.restore();
     await victim.start();
   };
