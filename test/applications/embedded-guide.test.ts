@@ -49,6 +49,9 @@ function run(...args: string[]) {
   const { status, stdout, stderr } = spawnSync(process.execPath, args, {
     cwd: home,
     encoding: 'utf8',
+    // the test's own limit cannot end a synchronous call
+    timeout: 180_000,
+    killSignal: 'SIGKILL',
     env: { ...process.env, CI: 'yes' },
   });
   return { status, stdout, stderr };

@@ -67,14 +67,26 @@ const CLIENTS: Record<string, (server: ServerProcess, key: string) => Promise<Co
   blocking: (server, key) => stepwise(server, key, [['BLPOP', 'nothing', 0.001]], []),
 };
 
-export async function movesOf(client: RespClient): Promise<number> {
-  return Number(/connection_moves:(\d+)/.exec(String(await client.must('INFO', 'stats')))![1]);
+/** The libraries throw outside of any promise at a reply too many, so servers with planted faults get only these clients. */
+export const RAW_CLIENTS = ['split frames', 'transactions', 'blocking'];
+
+async function movesOf(client: RespClient): Promise<number> {
+  const reply = String(await client.must('INFO', 'stats'));
+  const moves = /connection_moves:(\d+)/.exec(reply);
+  // this connection moves, too
+  if (moves === null) throw new Error(`INFO got ${reply}`);
+  return Number(moves[1]);
 }
 
 /** Runs until the server has made `moves` moves. Throws at the first wrong reply, and if one takes longer than `patienceMs`. */
-export async function moveRace(server: ServerProcess, moves: number, patienceMs = PATIENCE_MS): Promise<void> {
-  const named = Object.entries(CLIENTS).flatMap(([kind, connect]) =>
-    [0, 1, 2].map(async (i) => ({ key: `${kind}:${i}`, sent: 0, client: await connect(server, `${kind}:${i}`) })),
+export async function moveRace(
+  server: ServerProcess,
+  moves: number,
+  patienceMs = PATIENCE_MS,
+  kinds = Object.keys(CLIENTS),
+): Promise<void> {
+  const named = kinds.flatMap((kind) =>
+    [0, 1, 2].map(async (i) => ({ key: `${kind}:${i}`, sent: 0, client: await CLIENTS[kind](server, `${kind}:${i}`) })),
   );
   const clients = await Promise.all(named);
   const admin = await server.connect();

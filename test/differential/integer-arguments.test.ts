@@ -32,7 +32,7 @@ describeWith([STOCK.program], 'whole numbers at their limits', () => {
       const commands = [['FLUSHALL'], ...SEED, line];
       const theirs = (await stock.pipelineRaw(commands)).at(-1)!.toString('latin1');
       const mine = commands.map((words) => skein.run(...words)).at(-1);
-      const command = COMMANDS.byName(line[0]);
+      const command = COMMANDS.byName(`${line[0]}|${line[1]}`) ?? COMMANDS.byName(line[0]);
       if (command !== null && isNewerThanStock(command)) continue;
       if (theirs.startsWith('-ERR syntax error') && HAS_NEWER_OPTION.test(text)) continue;
       compared++;

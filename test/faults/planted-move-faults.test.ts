@@ -1,6 +1,6 @@
 /** Does the race of moving connections find what it is there for? */
 import { afterEach, expect, test } from 'vitest';
-import { moveRace } from '../checkers/move-race.ts';
+import { moveRace, RAW_CLIENTS } from '../checkers/move-race.ts';
 import { ServerGroup } from '../server/server-process.ts';
 import { type Plant, planted } from './planted-server.ts';
 
@@ -29,5 +29,7 @@ test.each<[string, Plant]>([
 ])('%s: found', async (_, plant) => {
   const options = { appendonly: 'yes', appendfsync: 'always', 'enable-debug-command': 'yes' };
   const server = await servers.start({ ...planted([plant]), options, skeinOptions: { workers: 2, shards: 2 } });
-  await expect(moveRace(server, 20_000, PATIENCE_MS)).rejects.toThrow(/ got |no answer|without MULTI/);
+  await expect(moveRace(server, 20_000, PATIENCE_MS, RAW_CLIENTS)).rejects.toThrow(
+    / got |no answer|ERR .*MULTI|EXECABORT|Protocol error/,
+  );
 });
