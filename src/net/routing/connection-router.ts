@@ -7,7 +7,7 @@ import { ROUND_MS } from './load-meter.ts';
 import { planMoves } from './move-plan.ts';
 import { type Demand, ServingWorkers } from './serving-workers.ts';
 
-/** With more connections another worker serves, whatever the load: at a sudden load, moving them would take too long. */
+/** At least one worker serves for each 128 connections. Moving more of them after a sudden load would take too long. */
 const CONNECTIONS_PER_WORKER = 128;
 /** After moves, the reports need this long to show their effect. */
 const SETTLE_MS = 3.5 * ROUND_MS;

@@ -116,7 +116,7 @@ export class SimulatedProcess implements RegionHost {
     if (this.isUp) this.group.note(`node ${this.id}: ${text}`);
   }
 
-  /** A node may end for its disk, but for nothing else. */
+  /** A node may exit only because its disk has failed. */
   fatal(error: NodeJS.ErrnoException): void {
     if (this.disk.state !== 'ok' && /ENOSPC|EIO/.test(error.message)) this.crash();
     else this.violation(error);
