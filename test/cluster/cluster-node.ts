@@ -1,0 +1,108 @@
+/** One node of a Redis Cluster, Skein or stock, and what tests ask it. */
+import type { Reply } from '../server/reply-reader.ts';
+import type { Command, RespClient } from '../server/resp-client.ts';
+import type { ServerCommand } from '../server/server-command.ts';
+import type { ServerGroup, ServerProcess, StartOptions } from '../server/server-process.ts';
+
+export const HOST = '127.0.0.1';
+const BUS_PORT_OFFSET = 10_000;
+
+/** A line of CLUSTER NODES. */
+export interface NodeLine {
+  readonly id: string;
+  readonly address: string;
+  readonly flags: readonly string[];
+  /** `-` for a master. */
+  readonly master: string;
+  readonly epoch: number;
+  readonly connected: boolean;
+  /** `5`, `0-5460`, `[7->-id]` */
+  readonly slots: readonly string[];
+}
+
+function parseNodeLine(line: string): NodeLine {
+  const [id, address, flags, master, , , epoch, link, ...slots] = line.split(' ');
+  return { id, address, flags: flags.split(','), master, epoch: Number(epoch), connected: link === 'connected', slots };
+}
+
+function fieldsOf(info: Reply): Record<string, string> {
+  return Object.fromEntries([...String(info).matchAll(/^([^:\r\n]+):(.*)$/gm)].map(([, name, value]) => [name, value]));
+}
+
+export class ClusterNode {
+  readonly kind: ServerCommand['kind'];
+  id = '';
+  server: ServerProcess;
+  /** The connection of `call` and `must`. */
+  client: RespClient;
+  private readonly servers: ServerGroup;
+
+  private constructor(servers: ServerGroup, kind: ServerCommand['kind'], server: ServerProcess, client: RespClient) {
+    this.servers = servers;
+    this.kind = kind;
+    this.server = server;
+    this.client = client;
+  }
+
+  static async start(servers: ServerGroup, start: StartOptions): Promise<ClusterNode> {
+    const server = await servers.start(start);
+    const node = new ClusterNode(servers, start.command.kind, server, await server.connect());
+    node.id = String(await node.must('CLUSTER', 'MYID'));
+    return node;
+  }
+
+  get port(): number {
+    return this.server.port;
+  }
+
+  get busPort(): number {
+    return this.port + BUS_PORT_OFFSET;
+  }
+
+  /** As MOVED and redis-cli write it. */
+  get address(): string {
+    return `${HOST}:${this.port}`;
+  }
+
+  call(...command: Command): Promise<Reply> {
+    return this.client.call(...command);
+  }
+
+  must(...command: Command): Promise<Reply> {
+    return this.client.must(...command);
+  }
+
+  async info(...sections: string[]): Promise<Record<string, string>> {
+    return fieldsOf(await this.must('INFO', ...sections));
+  }
+
+  async clusterInfo(): Promise<Record<string, string>> {
+    return fieldsOf(await this.must('CLUSTER', 'INFO'));
+  }
+
+  /** CLUSTER NODES, sorted by id. */
+  async view(): Promise<NodeLine[]> {
+    const text = String(await this.must('CLUSTER', 'NODES'));
+    return text.trim().split('\n').sort().map(parseNodeLine);
+  }
+
+  /** What this node knows about another one. */
+  async lineOf(node: ClusterNode): Promise<NodeLine | undefined> {
+    return (await this.view()).find(({ id }) => id === node.id);
+  }
+
+  async isMaster(): Promise<boolean> {
+    return (await this.info('replication'))['role'] === 'master';
+  }
+
+  /** kill -9. The folder stays. */
+  async kill(): Promise<void> {
+    await this.server.kill();
+  }
+
+  /** Starts a new process on the same folder and port. The old one must have ended. */
+  async restart(changes: Partial<StartOptions> = {}): Promise<void> {
+    this.server = this.servers.add(await this.server.restart(changes));
+    this.client = await this.server.connect();
+  }
+}
