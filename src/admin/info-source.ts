@@ -29,6 +29,8 @@ export interface InfoSpace {
   /** Hash table of a database. 0: the database has none. */
   root(db: number): number;
   readonly table: { bytes(root: number): number };
+  /** The index by hash slot, in cluster mode. */
+  readonly slots?: { readonly bytes: number } | null;
 }
 
 /** Positions in a shard's journal. */

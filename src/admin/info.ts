@@ -40,7 +40,7 @@ export function tableBytes(space: Pick<InfoSpace, 'root' | 'table'>, db: number)
 }
 
 function overheadBytes({ spaces }: InfoSource): number {
-  let bytes = 0;
+  let bytes = sum(spaces, (space) => space.slots?.bytes ?? 0);
   for (const space of spaces)
     for (let db = 0; db < space.rootCount; db++) bytes += tableBytes(space, db) + space.deadlines.bytes(db);
   return bytes;

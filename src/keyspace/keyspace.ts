@@ -10,6 +10,7 @@
  *     R  root of the heap of its hashes with field deadlines   field-deadlines.ts
  *     …  dropped tables                                        dropped-tables.ts
  *     …  dropped values, counters of deferred cleanup          values.ts
+ *     R… only in cluster mode: the entries by hash slot        slot-index.ts
  *     …  bytes of keys by memory rule                          key-accounts.ts
  *
  * Clients can select databases 0 … `databases` - 1. The others, up to `rootCount` - 1, are hidden: commands, journal, snapshots and
@@ -43,13 +44,15 @@ import { EntryBlocks } from './entry-blocks.ts';
 import { FieldDeadlines } from './field-deadlines.ts';
 import { ACCOUNTS_BYTES, KeyAccounts, NO_KEY } from './key-accounts.ts';
 import type { KeyUsage } from './key-usage.ts';
+import { SLOT_INDEX_WORDS, SlotIndex } from './slot-index.ts';
 import { DROPPED_WORDS, Values } from './values.ts';
 
 const OFFSET_MASK = 0x3ffffff;
 
 /** Bytes of a shard's root words. */
-export function rootsBytes(rootCount: number): number {
-  return Math.ceil(((rootCount * 3 + DROPPED_TABLE_WORDS + DROPPED_WORDS) * 4) / 8) * 8 + ACCOUNTS_BYTES;
+export function rootsBytes(rootCount: number, hasSlotIndex = false): number {
+  const words = rootCount * 3 + DROPPED_TABLE_WORDS + DROPPED_WORDS + (hasSlotIndex ? rootCount + SLOT_INDEX_WORDS : 0);
+  return Math.ceil(words / 2) * 8 + ACCOUNTS_BYTES;
 }
 
 export class Keyspace extends EntryBlocks {
@@ -68,6 +71,8 @@ export class Keyspace extends EntryBlocks {
   readonly deadlines: DatabaseDeadlines;
   readonly fieldDeadlines: FieldDeadlines;
   readonly accounts: KeyAccounts;
+  /** Null: cluster mode is off. */
+  readonly slots: SlotIndex | null;
   private readonly dropped: DroppedTables;
 
   /** `hasher`: the hash of keys, and of the members of structures. */
@@ -79,6 +84,7 @@ export class Keyspace extends EntryBlocks {
     hasher: HalfSipHash,
     limits: SizeLimits,
     usage: KeyUsage,
+    hasSlotIndex = false,
   ) {
     super(arena, usage);
     this.shard = shard;
@@ -86,7 +92,10 @@ export class Keyspace extends EntryBlocks {
     this.table = new HashTable(arena, HEADER_BYTES, HEADER_BYTES_WITH_DEADLINE);
     this.roots = new Int32Array(roots);
     const accountsAt = roots.byteLength - ACCOUNTS_BYTES;
-    const count = (this.rootCount = Math.floor((accountsAt / 4 - DROPPED_TABLE_WORDS - DROPPED_WORDS) / 3));
+    const words = accountsAt / 4 - DROPPED_TABLE_WORDS - DROPPED_WORDS;
+    const count = (this.rootCount = Math.floor(hasSlotIndex ? (words - SLOT_INDEX_WORDS) / 4 : words / 3));
+    const indexAt = count * 3 + DROPPED_TABLE_WORDS + DROPPED_WORDS;
+    this.slots = hasSlotIndex ? new SlotIndex(arena, this.table, this.roots, indexAt, count) : null;
     this.databases = databases;
     this.accounts = new KeyAccounts(arena, new Float64Array(roots, accountsAt));
     this.values = new Values(arena, hasher, limits, this.roots, count * 3 + DROPPED_TABLE_WORDS);
@@ -128,9 +137,11 @@ export class Keyspace extends EntryBlocks {
       this.arena.account = NO_KEY;
       this.table.insert(this.openRoot(db), hash, h);
       this.arena.account = account;
+      if (this.slots !== null) this.slots.add(db, hash, h);
       if (this.onNewKey !== null) this.onNewKey(this, db, h);
     } else {
       this.table.replace(this.roots[db], hash, old, h);
+      if (this.slots !== null) this.slots.replace(db, hash, old, h);
       this.setClock(h, this.clockOf(old));
       this.forgetDeadline(db, old);
       this.releaseEntry(old);
@@ -170,6 +181,7 @@ export class Keyspace extends EntryBlocks {
   private unlink(db: number, h: number): void {
     this.arena.account = NO_KEY;
     this.table.remove(this.roots[db], this.hashOf(h), h);
+    if (this.slots !== null) this.slots.remove(db, this.hashOf(h), h);
     this.forgetDeadline(db, h);
   }
 
@@ -311,6 +323,7 @@ export class Keyspace extends EntryBlocks {
     this.key(h);
     const next = this.copyEntry(h, hash, this.kBuf, this.kStart, this.kEnd, deadline);
     this.table.replace(this.roots[db], hash, h, next);
+    if (this.slots !== null) this.slots.replace(db, hash, h, next);
     this.forgetDeadline(db, h);
     if (deadline >= 0) this.deadlines.add(db, deadline, next);
     this.fieldDeadlines.attach(db, next);
@@ -379,6 +392,7 @@ export class Keyspace extends EntryBlocks {
     this.roots[b] = root;
     this.deadlines.swap(a, b);
     this.fieldDeadlines.swap(a, b);
+    this.slots?.swap(a, b);
     if (isCounted) for (const db of [a, b]) this.countKeys(db, 1);
   }
 
@@ -389,6 +403,7 @@ export class Keyspace extends EntryBlocks {
     this.arena.account = NO_KEY;
     this.deadlines.clear(db);
     this.fieldDeadlines.clear(db);
+    this.slots?.clear(db);
     this.roots[db] = 0;
     return this.dropped.add(table, db);
   }
@@ -443,6 +458,6 @@ export class Keyspace extends EntryBlocks {
   /** Frees up to `budget` blocks of dropped values, or buckets of dropped tables with their entries; true while there is more. */
   freeDropped(budget: number): boolean {
     this.arena.account = NO_KEY;
-    return this.values.freeStep(budget) || this.dropped.freeStep(budget);
+    return this.values.freeStep(budget) || this.dropped.freeStep(budget) || this.slots?.freeStep(budget) === true;
   }
 }

@@ -57,6 +57,7 @@ export function createProcessMemory(
     shared: createSharedMemory({
       ...{ shards, workers: firstWorkers, mostWorkers: workers, hasRaft: settings.flag('raft') },
       ...{ databases, rootCount: 2 * databases, arenaBytes, hashKey },
+      hasSlotIndex: settings.flag('cluster-enabled'),
     }),
     settings: settingsMemory,
     journal: createJournalMemory(shards, {

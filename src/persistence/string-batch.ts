@@ -69,7 +69,8 @@ export class StringBatch {
     const { ks, count } = this;
     if (count === 0) return PUT.ok;
     this.lookAhead(db, buf);
-    const outcome = ks.reserve(this.bytes + SLACK_BYTES) ? this.link(db, buf, clock) : PUT.noRoom;
+    const bytes = this.bytes + SLACK_BYTES + (ks.slots?.growthBytes(count) ?? 0);
+    const outcome = ks.reserve(bytes) ? this.link(db, buf, clock) : PUT.noRoom;
     this.count = 0;
     this.bytes = 0;
     return outcome;

@@ -70,7 +70,7 @@ export class ShardAccess {
     const hasher = new HalfSipHash(shared.hashKey[0], shared.hashKey[1]);
     this.spaces = shared.shards.map(
       (shard, i) =>
-        new Keyspace(i, new Arena(shard.arena), shard.roots, shared.databases, hasher, this.limits, this.usage),
+        new Keyspace(i, new Arena(shard.arena), shard.roots, shared.databases, hasher, this.limits, this.usage, shared.hasSlotIndex),
     );
     this.shardOfSlot = new Uint8Array(shared.slots);
     this.owners = new ShardOwners(shared.owners);

@@ -206,6 +206,8 @@ export interface SharedMemory {
   databases: number;
   /** The shard of each hash slot, one byte per slot. */
   slots: SharedArrayBuffer;
+  /** The keyspaces know the keys of each hash slot (slot-index.ts). */
+  hasSlotIndex: boolean;
   /** The owner of each shard (shard-owners.ts). */
   owners: SharedArrayBuffer;
   /** Versions of keys (shard-versions.ts). */
@@ -231,6 +233,7 @@ export interface SharedMemoryOptions {
   databases: number;
   /** Databases that exist, hidden ones included (keyspace.ts); without it as many as clients can select. */
   rootCount?: number;
+  hasSlotIndex?: boolean;
   /** Address space of one shard's arena in bytes. */
   arenaBytes: number;
   hasRaft?: boolean;
@@ -243,7 +246,7 @@ export function createSharedMemory(options: SharedMemoryOptions): SharedMemory {
   for (let i = 0; i < options.shards; i++) {
     shards.push({
       header: new SharedArrayBuffer(SHARD_INT_WORDS * 4 + (SHARD_F64.firstLifetime + options.databases) * 8),
-      roots: new SharedArrayBuffer(rootsBytes(options.rootCount ?? options.databases)),
+      roots: new SharedArrayBuffer(rootsBytes(options.rootCount ?? options.databases, options.hasSlotIndex)),
       arena: createArenaMemory(options.arenaBytes),
       interest: createInterestMemory(options.databases),
       snapshot: createCopyOnWriteMemory(Math.ceil(options.arenaBytes / 2)),
@@ -258,6 +261,7 @@ export function createSharedMemory(options: SharedMemoryOptions): SharedMemory {
     mostWorkers: options.mostWorkers ?? options.workers,
     databases: options.databases,
     versions: createVersionMemory(options.shards),
+    hasSlotIndex: options.hasSlotIndex === true,
     slots: createSlotMap(options.shards),
     owners: createShardOwners(options.shards, options.workers),
     raft: options.hasRaft ? createRaftMemory(options.shards) : null,

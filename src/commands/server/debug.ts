@@ -117,6 +117,10 @@ export function debugCheck(ctx: CommandContext, _args: Args, reply: ReplyWriter)
       if (ks.root(db) === 0) continue;
       ks.table.check(ks.root(db));
       ks.deadlines.check(db);
+      if (ks.slots === null) continue;
+      const entries = new Set<number>();
+      ks.forEach(db, (h) => entries.add(h));
+      ks.slots.check(db, entries);
     }
   }
   reply.ok();

@@ -50,6 +50,7 @@ class MemoryFigures {
     this.clients = sum(clients, (client) => client.totalBytes);
     this.clientCount = clients.length;
     this.journals = sum(server.journals, (journal) => journal.head() - journal.written());
+    this.overhead += sum(spaces, (space) => space.slots?.bytes ?? 0);
     let keys = 0;
     for (let db = 0; db < spaces[0].rootCount; db++) {
       const here = sum(spaces, (space) => space.count(db));
