@@ -26,6 +26,7 @@ import {
   STATE,
   STATE_GENERATION,
 } from './shared-memory.ts';
+import { SlotTable } from './slot-table.ts';
 
 export class ShardAccess {
   readonly process: Int32Array;
@@ -39,6 +40,8 @@ export class ShardAccess {
   readonly owners: ShardOwners;
   /** Null: Raft is off. */
   readonly raft: RaftWords | null;
+  /** Null: cluster mode is off. */
+  readonly slotTable: SlotTable | null;
   /** By shard: old bytes that a snapshot needs. */
   readonly snapshots: readonly CopyOnWriteStore[];
   /** By shard: for OBJECT VERSION and the snapshots of connections. */
@@ -75,6 +78,7 @@ export class ShardAccess {
     this.shardOfSlot = new Uint8Array(shared.slots);
     this.owners = new ShardOwners(shared.owners);
     this.raft = shared.raft === null ? null : new RaftWords(shared.raft);
+    this.slotTable = shared.slotTable === null ? null : new SlotTable(shared);
     this.snapshotMemory = new SnapshotMemoryGauge(this.process, PROCESS.snapshotMemory, () => {
       return (Atomics.or(this.process, PROCESS.state, STATE.snapshotFull) & STATE.snapshotFull) === 0;
     });

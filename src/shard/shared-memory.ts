@@ -17,9 +17,10 @@ import { type CopyOnWriteMemory, createCopyOnWriteMemory } from '../../native-fr
 import { DOORBELL_WORDS } from '../../native-free-shm/doorbell.ts';
 import { HEARTBEAT_WORDS } from '../../native-free-shm/heartbeats.ts';
 import { LATCH_PRIORITY_WORDS } from '../../native-free-shm/latch-priority.ts';
+import { sparseBytes } from '../../native-free-shm/shared-bytes.ts';
 import { SNAPSHOT_GAUGE_WORDS } from '../../native-free-shm/snapshot-memory-gauge.ts';
 import { rootsBytes } from '../keyspace/keyspace.ts';
-import { createSlotMap } from '../keyspace/slot.ts';
+import { createSlotMap, SLOTS } from '../keyspace/slot.ts';
 import { createRaftMemory, type RaftMemory } from '../raft/raft-memory.ts';
 import { createInterestMemory, type InterestMemory } from './interest-memory.ts';
 import { createShardOwners } from './shard-owners.ts';
@@ -214,9 +215,13 @@ export interface SharedMemory {
   versions: SharedArrayBuffer;
   /** Null: Raft is off. */
   raft: RaftMemory | null;
+  /** See slot-table.ts. Null: cluster mode is off. */
+  slotTable: { layout: SharedArrayBuffer; holds: SharedArrayBuffer } | null;
 }
 
 const GIB = 2 ** 30;
+/** Enough for a node per slot, with the longest names. */
+const SLOT_LAYOUT_BYTES = 16 * 2 ** 20;
 
 /** Address space of a shard's arena on a machine with `memoryBytes` of memory: one shard may hold almost all data. */
 export function arenaRoom(memoryBytes: number): number {
@@ -237,6 +242,7 @@ export interface SharedMemoryOptions {
   /** Address space of one shard's arena in bytes. */
   arenaBytes: number;
   hasRaft?: boolean;
+  isCluster?: boolean;
   hashKey: [number, number];
 }
 
@@ -265,6 +271,9 @@ export function createSharedMemory(options: SharedMemoryOptions): SharedMemory {
     slots: createSlotMap(options.shards),
     owners: createShardOwners(options.shards, options.workers),
     raft: options.hasRaft ? createRaftMemory(options.shards) : null,
+    slotTable: options.isCluster
+      ? { layout: sparseBytes(SLOT_LAYOUT_BYTES), holds: new SharedArrayBuffer((2 + SLOTS) * 4) }
+      : null,
   };
 }
 
