@@ -7,6 +7,7 @@
  */
 
 import type { Setting } from './setting.ts';
+import { CLUSTER_SETTINGS } from './settings-cluster.ts';
 import { HTTP_SETTINGS } from './settings-http.ts';
 import { MEMORY_SETTINGS } from './settings-memory.ts';
 import { NETWORK_SETTINGS } from './settings-network.ts';
@@ -26,7 +27,8 @@ export const SETTING_THEMES = [
   { title: 'Process', settings: PROCESS_SETTINGS },
   { title: 'Memory', settings: MEMORY_SETTINGS },
   { title: 'Persistence', settings: PERSISTENCE_SETTINGS },
-  { title: 'Replication and cluster', settings: REPLICATION_SETTINGS },
+  { title: 'Replication', settings: REPLICATION_SETTINGS },
+  { title: 'Cluster', settings: CLUSTER_SETTINGS },
   { title: 'Raft', settings: RAFT_SETTINGS },
 ] as const;
 
