@@ -1,6 +1,8 @@
 /** One node of a Redis Cluster, Skein or stock, and what tests ask it. */
+import { once } from 'node:events';
+import net from 'node:net';
 import type { Reply } from '../server/reply-reader.ts';
-import type { Command, RespClient } from '../server/resp-client.ts';
+import { type Command, RespClient } from '../server/resp-client.ts';
 import type { ServerCommand } from '../server/server-command.ts';
 import type { ServerGroup, ServerProcess, StartOptions } from '../server/server-process.ts';
 
@@ -29,24 +31,34 @@ function fieldsOf(info: Reply): Record<string, string> {
   return Object.fromEntries([...String(info).matchAll(/^([^:\r\n]+):(.*)$/gm)].map(([, name, value]) => [name, value]));
 }
 
+/** `address` is `host:port`. */
+export async function connectTo(address: string): Promise<RespClient> {
+  const [host, port] = address.split(':');
+  const socket = net.connect(Number(port), host);
+  await once(socket, 'connect');
+  return RespClient.speak(socket);
+}
+
 export class ClusterNode {
+  readonly host: string;
   readonly kind: ServerCommand['kind'];
   id = '';
   server: ServerProcess;
   /** The connection of `call` and `must`. */
-  client: RespClient;
+  client!: RespClient;
   private readonly servers: ServerGroup;
 
-  private constructor(servers: ServerGroup, kind: ServerCommand['kind'], server: ServerProcess, client: RespClient) {
+  private constructor(servers: ServerGroup, start: StartOptions, server: ServerProcess) {
     this.servers = servers;
-    this.kind = kind;
+    this.host = String(start.options?.['bind'] ?? HOST);
+    this.kind = start.command.kind;
     this.server = server;
-    this.client = client;
   }
 
   static async start(servers: ServerGroup, start: StartOptions): Promise<ClusterNode> {
     const server = await servers.start(start);
-    const node = new ClusterNode(servers, start.command.kind, server, await server.connect());
+    const node = new ClusterNode(servers, start, server);
+    node.client = await connectTo(node.address);
     node.id = String(await node.must('CLUSTER', 'MYID'));
     return node;
   }
@@ -61,7 +73,7 @@ export class ClusterNode {
 
   /** As MOVED and redis-cli write it. */
   get address(): string {
-    return `${HOST}:${this.port}`;
+    return `${this.host}:${this.port}`;
   }
 
   call(...command: Command): Promise<Reply> {
@@ -103,6 +115,6 @@ export class ClusterNode {
   /** Starts a new process on the same folder and port. The old one must have ended. */
   async restart(changes: Partial<StartOptions> = {}): Promise<void> {
     this.server = this.servers.add(await this.server.restart(changes));
-    this.client = await this.server.connect();
+    this.client = await connectTo(this.address);
   }
 }

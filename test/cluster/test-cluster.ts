@@ -2,10 +2,11 @@
 import type { ServerCommand } from '../server/server-command.ts';
 import type { Options, ServerGroup } from '../server/server-process.ts';
 import { waitUntil } from '../server/wait-until.ts';
-import { ClusterNode, HOST, type NodeLine } from './cluster-node.ts';
+import { ClusterNode, type NodeLine } from './cluster-node.ts';
 
 export const SLOTS = 16_384;
 const PATIENCE_MS = 90_000;
+const MANUAL_FAILOVER_MS = 6000;
 const POLL_MS = 50;
 
 export interface NodeOptions {
@@ -47,18 +48,22 @@ export class TestCluster {
   /** Returns when all slots are served and all replicas are in sync. */
   static async start(servers: ServerGroup, plan: ClusterPlan): Promise<TestCluster> {
     const cluster = new TestCluster(servers, plan);
-    const nodes = await cluster.startNodes([...plan.masters, ...(plan.replicas ?? [])]);
-    const masters = nodes.slice(0, plan.masters.length);
+    await cluster.startNodes([...plan.masters, ...(plan.replicas ?? [])]);
+    await cluster.form(plan.masters.length);
+    return cluster;
+  }
+
+  /** Makes a cluster of the new nodes. The first ones become masters, the others replicas. */
+  async form(masterCount: number): Promise<void> {
+    const { nodes } = this;
+    const masters = nodes.slice(0, masterCount);
     const firstSlot = (i: number) => Math.round((i * SLOTS) / masters.length);
     for (const [i, node] of nodes.entries()) await node.must('CLUSTER', 'SET-CONFIG-EPOCH', i + 1);
     for (const [i, node] of masters.entries())
       await node.must('CLUSTER', 'ADDSLOTSRANGE', firstSlot(i), firstSlot(i + 1) - 1);
-    await cluster.meet();
-    await Promise.all(
-      nodes.slice(masters.length).map((node, i) => cluster.replicate(node, masters[i % masters.length])),
-    );
-    await cluster.settled();
-    return cluster;
+    await this.meet();
+    await Promise.all(nodes.slice(masters.length).map((node, i) => this.replicate(node, masters[i % masters.length])));
+    await this.settled();
   }
 
   get running(): ClusterNode[] {
@@ -80,7 +85,7 @@ export class TestCluster {
     const nodes = this.running;
     for (const [i, node] of nodes.entries())
       for (const other of nodes.slice(0, i))
-        if (!(await node.lineOf(other))) await node.must('CLUSTER', 'MEET', HOST, other.port);
+        if (!(await node.lineOf(other))) await node.must('CLUSTER', 'MEET', other.host, other.port);
     await this.until('all nodes know each other', async () => {
       const views = await Promise.all(nodes.map((node) => node.view()));
       return views.every((view) => nodes.every((node) => view.some(({ id }) => id === node.id)));
@@ -141,8 +146,28 @@ export class TestCluster {
     await this.openSlot(slot, source, target);
     const nextKeys = () => source.must('CLUSTER', 'GETKEYSINSLOT', slot, 10) as Promise<string[]>;
     for (let keys = await nextKeys(); keys.length > 0; keys = await nextKeys())
-      await source.must('MIGRATE', HOST, target.port, '', 0, PATIENCE_MS, 'KEYS', ...keys);
+      await source.must('MIGRATE', target.host, target.port, '', 0, PATIENCE_MS, 'KEYS', ...keys);
     for (const node of [target, source]) await node.must('CLUSTER', 'SETSLOT', slot, 'NODE', target.id);
+  }
+
+  /** Moves a range of slots between Skeins with CLUSTER MIGRATESLOTS. */
+  async moveAtomically(first: number, last: number, source: ClusterNode, target: ClusterNode): Promise<void> {
+    await source.must('CLUSTER', 'MIGRATESLOTS', 'SLOTSRANGE', first, last, 'NODE', target.id);
+    await this.until(`slots ${first}-${last} have moved`, async () => (await this.ownerOf(first)) === target);
+    await this.settled();
+  }
+
+  /** CLUSTER FAILOVER. A node gives it up after five seconds, which a busy machine can need. */
+  async failOver(replica: ClusterNode): Promise<void> {
+    let askedAt = -Infinity;
+    await this.until(`${replica.port} takes over`, async () => {
+      if (performance.now() - askedAt > MANUAL_FAILOVER_MS) {
+        askedAt = performance.now();
+        await replica.call('CLUSTER', 'FAILOVER');
+      }
+      return replica.isMaster();
+    });
+    await this.settled();
   }
 
   /** `waitUntil` that asks seldom, and shows the end of each node's log if it fails. */

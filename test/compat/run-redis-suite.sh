@@ -107,13 +107,15 @@ units=("$@")
   unit/shutdown integration/rdb integration/convert-zipmap-hash-on-load integration/convert-ziplist-hash-on-load
   integration/convert-ziplist-zset-on-load integration/corrupt-dump integration/corrupt-dump-fuzzer unit/aofrw
   integration/logging integration/aof integration/aof-multi-part
+  unit/cluster unit/cluster-scripting unit/cluster/misc unit/cluster/links unit/cluster/announced-endpoints
 )
 # The units of replication mostly wait or make load, so they are a run of their own, of which CI has the short ones.
 short=(integration/{failover,shutdown,replication-2,replication-buffer,psync2-pingoff,psync2-master-restart})
 long=(integration/{replication,replication-3,replication-4,replication-psync,psync2,psync2-reg,block-repl})
 [[ ${1:-} != --replication-short ]] || units=("${short[@]}")
 [[ ${1:-} != --replication ]] || units=("${short[@]}" "${long[@]}")
-export SUITE_BASEPORT=${SUITE_BASEPORT:-27100}
+# a cluster node also uses its port + 10000, which must be below the ports that the system hands out
+export SUITE_BASEPORT=${SUITE_BASEPORT:-17100}
 # started hundreds of times: from a bundle of the sources
 export SKEIN_MAIN=$PWD/src/main.ts
 [[ -n ${SERVER_UNDER_TEST:-} ]] || SKEIN_MAIN=$(node test/server/server-bundle.ts)

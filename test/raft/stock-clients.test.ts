@@ -1,77 +1,28 @@
 /** Client libraries write while the leader is handed over and then killed. They must go on, and lose nothing that was acknowledged. */
-import { spawn, spawnSync } from 'node:child_process';
-import { join } from 'node:path';
-import { createInterface } from 'node:readline';
 import { Queue, Worker } from 'bullmq';
 import { Cluster, Redis } from 'ioredis';
 import { createClient, createCluster, createSentinel } from 'redis';
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
+import { LibraryWriters } from '../server/library-writers.ts';
 import type { ServerProcess } from '../server/server-process.ts';
-import { pauseFor, within } from '../server/wait-until.ts';
 import { ClientGroup, errorLike, PATIENT } from './client-group.ts';
 import { ask, raftInfo } from './raft-group.ts';
 
-const PYTHON = '/usr/bin/python3';
-const hasRedisPy = process.env['CI'] === 'true' || spawnSync(PYTHON, ['-c', 'import redis']).status === 0;
 const group = new ClientGroup();
-/** By the key of a writer's set. */
-const acknowledged = new Map<string, string[]>();
-const endings: (() => unknown)[] = [];
+const writers = new LibraryWriters();
+const { acknowledged, endings } = writers;
 const ignore = (): void => {};
 const addressOf = ({ port }: ServerProcess) => ({ host: '127.0.0.1', port });
 
-async function endClients(): Promise<void> {
-  for (const end of endings.splice(0).reverse()) await end();
-}
-
 beforeAll(() => group.start(3, { ...PATIENT, shards: 4 }).then(ignore));
 afterEach(async () => {
-  await endClients();
+  await writers.end();
   acknowledged.clear();
   await group.heal();
 });
 afterAll(() => group.removeAll());
 
-function write(key: string, add: (key: string, member: string) => Promise<unknown>, close: () => unknown): void {
-  const members: string[] = [];
-  let isOver = false;
-  acknowledged.set(key, members);
-  endings.push(() => {
-    isOver = true;
-    return close();
-  });
-  void (async () => {
-    for (let i = 0; !isOver; i++) {
-      await within(key, add(key, String(i)), 5000).then(() => members.push(String(i)), ignore);
-      await pauseFor(20);
-    }
-  })();
-}
-
-function writeByIoredis(key: string, client: Redis | Cluster): void {
-  client.on('error', ignore);
-  write(
-    key,
-    (set, member) => client.sadd(set, member),
-    () => client.disconnect(),
-  );
-}
-
-function writeByPython(key: string, mode: string, nodes: ServerProcess[]): void {
-  if (!hasRedisPy) return;
-  const members: string[] = [];
-  const args = [join(import.meta.dirname, 'redis-py-writer.py'), mode, key, ...nodes.map(({ port }) => String(port))];
-  const child = spawn(PYTHON, args, { stdio: ['ignore', 'pipe', 'ignore'] });
-  createInterface(child.stdout).on('line', (line) => members.push(line));
-  acknowledged.set(key, members);
-  endings.push(() => child.kill());
-}
-
-async function allGoOn(except = ''): Promise<void> {
-  const goals = [...acknowledged].map(([key, members]) => ({ key, members, goal: members.length + 5 }));
-  for (const { key, members, goal } of goals)
-    await group.until(`${key} goes on`, () => key === except || members.length >= goal);
-}
+const allGoOn = (except = '') => writers.goOn(group, except);
 
 async function expectNothingLost(): Promise<void> {
   const reader = new Cluster(group.running.map(addressOf), { slotsRefreshTimeout: 30_000 }).on('error', ignore);
@@ -86,23 +37,23 @@ test('plain clients, Sentinel clients and BullMQ', async () => {
   const [, home, next] = await group.roles();
   const sentinels = group.nodes.map(addressOf);
   const connection = addressOf(home);
-  writeByIoredis('ioredis', new Redis(connection));
+  writers.addIoredis('ioredis', new Redis(connection));
   const listening = new Redis({ sentinels, name: 'mymaster', failoverDetector: true });
-  writeByIoredis('ioredis sentinel', listening);
+  writers.addIoredis('ioredis sentinel', listening);
   const plain = await createClient({ socket: connection }).on('error', ignore).connect();
-  write(
+  writers.add(
     'node-redis',
     (key, member) => plain.sAdd(key, member),
     () => plain.destroy(),
   );
   const guided = await createSentinel({ name: 'mymaster', sentinelRootNodes: sentinels }).on('error', ignore).connect();
-  write(
+  writers.add(
     'node-redis sentinel',
     (key, member) => guided.sAdd(key, member),
     () => guided.destroy(),
   );
-  writeByPython('redis-py', 'plain', [home]);
-  writeByPython('redis-py sentinel', 'sentinel', group.nodes);
+  writers.addPython('redis-py', 'plain', [home]);
+  writers.addPython('redis-py sentinel', 'sentinel', group.nodes);
   const queue = new Queue('jobs', { connection }).on('error', ignore);
   // a job that was taken with the reply UNKNOWN comes back as a stalled one
   const limits = { lockDuration: 2000, stalledInterval: 500, maxStalledCount: 100, runRetryDelay: 100, concurrency: 4 };
@@ -110,7 +61,7 @@ test('plain clients, Sentinel clients and BullMQ', async () => {
     'error',
     ignore,
   );
-  write(
+  writers.add(
     'bullmq',
     (_key, member) => queue.add(member, {}, { attempts: 100 }),
     () => Promise.all([worker.close(true), queue.close()]),
@@ -129,16 +80,16 @@ test('plain clients, Sentinel clients and BullMQ', async () => {
 
 async function writeByClusterClients(tag: string): Promise<void> {
   const addresses = group.nodes.map(addressOf);
-  writeByIoredis(`${tag} ioredis cluster`, new Cluster(addresses));
+  writers.addIoredis(`${tag} ioredis cluster`, new Cluster(addresses));
   const client = await createCluster({ rootNodes: addresses.map((socket) => ({ socket })) })
     .on('error', ignore)
     .connect();
-  write(
+  writers.add(
     `${tag} node-redis cluster`,
     (key, member) => client.sAdd(key, member),
     () => client.destroy(),
   );
-  writeByPython(`${tag} redis-py cluster`, 'cluster', group.nodes);
+  writers.addPython(`${tag} redis-py cluster`, 'cluster', group.nodes);
 }
 
 test('cluster clients with raft-redirect moved', async () => {
@@ -171,7 +122,7 @@ test('several regions: the leaders spread for cluster clients, and gather for pl
   await allGoOn();
   expect(await ask(node, 'CLUSTER', 'SLOTS')).toHaveLength(2);
   await expectNothingLost();
-  await endClients();
+  await writers.end();
   await group.configure('raft-redirect', 'proxy');
   for (const [i, one] of group.nodes.entries()) {
     const client = await group.connect(one);

@@ -68,6 +68,7 @@ describeSkein('the package', () => {
         'ARCHITECTURE.md',
         'BACKUP.md',
         'CHANGELOG.md',
+        'CLUSTER.md',
         'CONSISTENCY.md',
         'EMBEDDED.md',
         'FEED.md',

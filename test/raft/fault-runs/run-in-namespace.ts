@@ -1,10 +1,10 @@
 /** Starts a fault run in a process and a network namespace of its own. */
-import { execFile, spawnSync } from 'node:child_process';
+import { execFile } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { canMakeDisks } from '../../crash/loop-disk.ts';
-import { canMakeNamespaces } from '../../replication/namespace-link.ts';
 import type { RunPlan } from './run-plan.ts';
+import { canMakeBridges } from './switched-network.ts';
 
 /** Operations a second. */
 export const LEAST_RATE = 100;
@@ -21,8 +21,7 @@ export interface PassedRun {
 export type RunResult = PassedRun | { readonly failure: string; readonly logs: string };
 
 export async function canRunFaults(): Promise<boolean> {
-  const hasBridges = spawnSync('unshare', '--net ip link add hub type bridge'.split(' ')).status === 0;
-  return hasBridges && canMakeNamespaces() && canMakeDisks();
+  return canMakeBridges() && canMakeDisks();
 }
 
 export async function runInNamespace(plan: RunPlan): Promise<RunResult> {

@@ -2,10 +2,11 @@
  * Network namespaces on one bridge. The bridge is in the namespace of this process, which must be a new one (`unshare --net`). Nothing has a
  * way out, and the kernel removes everything when the process ends. Faults hit the traffic between hosts, not that with this process.
  */
-import { type ChildProcess, execFile, spawn } from 'node:child_process';
+import { type ChildProcess, execFile, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { networkInterfaces } from 'node:os';
 import { promisify } from 'node:util';
+import { canMakeNamespaces } from '../../replication/namespace-link.ts';
 
 const run = promisify(execFile);
 
@@ -14,6 +15,10 @@ export type Repair = () => Promise<unknown>;
 /** Reserved for documentation (RFC 5737). */
 export const addressOf = (host: number): string => `192.0.2.${host + 1}`;
 const OWN_ADDRESS = addressOf(99);
+
+export function canMakeBridges(): boolean {
+  return spawnSync('unshare', '--net ip link add hub type bridge'.split(' ')).status === 0 && canMakeNamespaces();
+}
 
 export class SwitchedNetwork {
   private readonly owners: ChildProcess[] = [];
