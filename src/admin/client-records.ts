@@ -111,6 +111,8 @@ export const CLIENT_FLAG = {
   replica: 1 << 11,
   /** The connection to the master of this replica. */
   master: 1 << 12,
+  /** READONLY in cluster mode. */
+  readsReplica: 1 << 13,
 } as const;
 
 export interface ClientRecordsMemory {

@@ -13,6 +13,7 @@ const FLAG_LETTERS: readonly [flag: number, letter: string][] = [
   [CLIENT_FLAG.broadcast, 'B'],
   [CLIENT_FLAG.closing, 'A'],
   [CLIENT_FLAG.unixSocket, 'U'],
+  [CLIENT_FLAG.readsReplica, 'r'],
   [CLIENT_FLAG.noEvict, 'e'],
   [CLIENT_FLAG.noTouch, 'T'],
 ];

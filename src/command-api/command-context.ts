@@ -20,6 +20,7 @@ import type { ReplyWriter } from '../resp/reply-writer.ts';
 import type { ScriptRuntime } from '../scripting/script-runtime.ts';
 import { ANY_RULES, DURABILITY_RULES, MEMORY_RULES, rulesTextOf } from '../shard/rules-text.ts';
 import { NOTIFY, PROCESS, SHARD } from '../shard/shared-memory.ts';
+import type { SlotView } from '../shard/slot-view.ts';
 import type { Command } from './command.ts';
 import { DurabilityRules } from './durability-rules.ts';
 import { removeExpiredKey } from './expired-keys.ts';
@@ -108,6 +109,8 @@ export class CommandContext {
   process: Int32Array | null = null;
   /** Null: Raft is off, or this context applies records. */
   raft: RaftWords | null = null;
+  /** Null: cluster mode is off, or this context replays records. */
+  slots: SlotView | null = null;
   /** By region, while STATE.raft is set: 1 if the gate has admitted the running command there. */
   readonly admitted: Uint8Array;
   /** By shard: Int32 words of its header. SHARD.interest tells whether clients wait for keys or watch them. */

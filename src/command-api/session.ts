@@ -25,6 +25,7 @@ import type { ReplicaOptions } from '../replication/replica-options.ts';
 import type { StreamLog } from '../replication/stream-log.ts';
 import type { Args } from '../resp/args.ts';
 import type { ScriptRuntime } from '../scripting/script-runtime.ts';
+import type { SlotView } from '../shard/slot-view.ts';
 import { ClientTraffic } from './client-traffic.ts';
 import type { Command, CommandTable } from './command.ts';
 import type { HotKeys } from './hot-keys.ts';
@@ -68,6 +69,8 @@ export interface ServerContext extends InfoSource {
   readonly topology: TopologyTable;
   /** Null: Raft is off. */
   readonly raft: RaftWords | null;
+  /** Null: cluster mode is off. */
+  readonly slots: SlotView | null;
   /** Sends replicas a command without keys: `name`, and the arguments from `first` on. In EXEC and scripts it is part of their transaction. */
   propagate(session: Session, name: string, args: Args, first: number): void;
   /** Number of this thread. */
@@ -110,6 +113,9 @@ export interface Peer extends PushPeer {
 /** As Session.onceNumber: CLIENT ONCE has failed, so the next request is refused. */
 export const BAD_ONCE = -1;
 
+/** The command ASKING applies to no request, to the running one, or to the next one. */
+export const ASKING = { no: 0, now: 1, next: 2 } as const;
+
 export class Session implements Listener {
   readonly server: ServerContext;
   readonly id: number;
@@ -138,6 +144,10 @@ export class Session implements Listener {
   noEvict = false;
   noTouch = false;
   closeAfterReply = false;
+  /** An ASKING number. */
+  asking: number = ASKING.no;
+  /** READONLY in cluster mode. */
+  readsReplica = false;
   /** A READ_MODE number. */
   readMode: number = READ_MODE.standard;
   /** With READ_MODE.stale: the greatest age of a follower's data. */
@@ -308,6 +318,7 @@ export class Session implements Listener {
     this.replyMode = REPLY_MODE.on;
     this.noEvict = false;
     this.noTouch = false;
+    this.readsReplica = false;
     this.readMode = READ_MODE.standard;
   }
 }

@@ -171,6 +171,8 @@ export interface CommandSpec {
   needsAllKeys?: true;
   /** Is never forwarded to another thread, because it reads or changes the client (CommandContext.session). */
   runsOnClientThread?: true;
+  /** In cluster mode it runs in an open slot whichever keys are here, and no hold delays it (MIGRATE). */
+  movesKeys?: true;
   /** Runs a script (EVAL, FCALL): the dispatcher runs it as an operation of several commands. */
   runsScript?: true;
   /** Runs the commands queued since MULTI (EXEC). */

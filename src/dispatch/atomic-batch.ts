@@ -174,6 +174,8 @@ export class AtomicBatch {
     }
     // a script without keys held no latch so far, so a replica or a pause may have come (rule "decide under the latch")
     if (before === 0 && !(this.executor.isStateUnchanged() && this.ctx.isCurrent())) return this.releaseFrom(0);
+    // the slot table changes without latches
+    if (this.ctx.slots !== null && !this.executor.isStateUnchanged()) return this.releaseFrom(before);
     const clock = this.executor.usageBitsAt(this.ctx.nowMs);
     for (let i = before; i < this.latchedCount; i++) {
       this.executor.f64s[latched[i]][NEWEST_MS] = this.ctx.nowMs;

@@ -354,6 +354,14 @@ export class BlockedClients implements WaitingClients {
     return hasEnded;
   }
 
+  /** Cluster mode: ends each wait for keys for which `refuse` returns an error. */
+  endRefused(refuse: (blocked: BlockedCommand) => string | null): void {
+    for (const blocked of [...this.blocked.values()]) {
+      const error = blocked.requests.length === 0 ? null : refuse(blocked);
+      if (error !== null && this.claim(blocked)) this.answer(blocked, (to) => to.error(error), NO_COMMAND);
+    }
+  }
+
   /** Handles a SERVED message. */
   deliver(served: Served): void {
     const blocked = this.blocked.get(served.sessionId);

@@ -55,9 +55,13 @@ export class CommandReplies {
 
   /** Replies with an error to a command that does not run. */
   refuse(session: Session, command: Command | null, error: string, start: number): typeof ANSWERED {
-    const isExec = command?.runsTransaction === true;
-    this.reply.error(isExec ? execRefused(error) : error);
-    if (isExec) session.leave();
+    return this.redirect(session, command, command?.runsTransaction ? execRefused(error) : error, start);
+  }
+
+  /** As `refuse`, but EXEC gets the error as it is, so that cluster clients can follow it. */
+  redirect(session: Session, command: Command | null, error: string, start: number): typeof ANSWERED {
+    this.reply.error(error);
+    if (command?.runsTransaction) session.leave();
     else if (session.multi !== null) session.multi.aborted = true;
     session.useUpOnce(command);
     if (command?.fullName === 'client|once') session.onceNumber = BAD_ONCE;

@@ -19,6 +19,7 @@ import type { ScriptRuntime } from '../scripting/script-runtime.ts';
 import type { InterestTable } from '../shard/interest-table.ts';
 import type { ShardAccess } from '../shard/shard-access.ts';
 import { FIRST_WORKER, type SharedMemory } from '../shard/shared-memory.ts';
+import { SlotView } from '../shard/slot-view.ts';
 import { WaiterQueues } from '../shard/waiter-queues.ts';
 import { BlockedClients } from './blocked-clients.ts';
 import { CommandTiming } from './command-timing.ts';
@@ -66,7 +67,10 @@ export interface WorkerParts {
   fail: ExecutorParts['fail'];
   /** Creates what session commands see of the thread. */
   makeContext: (
-    own: Pick<ServerContext, 'watches' | 'pasts' | 'blocked' | 'feedReaders' | 'users' | 'propagate' | 'raft'>,
+    own: Pick<
+      ServerContext,
+      'watches' | 'pasts' | 'blocked' | 'feedReaders' | 'users' | 'propagate' | 'raft' | 'slots'
+    >,
   ) => ServerContext;
   /** Gets the duration of each eviction cycle, in ms. */
   noteEviction?: (ms: number) => void;
@@ -141,6 +145,7 @@ export function createWorker(parts: WorkerParts): Worker {
     takers: recordTakers(parts),
     stream: streamTaker(parts),
   });
+  if (access.slotTable !== null) ctx.slots = new SlotView(access.slotTable);
   const shared = executorParts(parts);
   const executor = new Executor({ ...shared, ctx });
   if (access.raft !== null) executor.batch.replies = new DataReplies(access.raft, ctx);
@@ -187,6 +192,7 @@ export function createWorker(parts: WorkerParts): Worker {
     users: parts.users,
     propagate: propagator(ctx),
     raft: access.raft,
+    slots: ctx.slots,
   });
   const timing = new CommandTiming(parts.commands.byId, server, parts.steadyMs, ctx, parts.reply, parts.running);
   const evictor = new Evictor(executor, parts.steadyMs, parts.noteEviction ?? (() => {}));

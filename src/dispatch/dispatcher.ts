@@ -15,7 +15,7 @@ import { COUNTER } from '../admin/server-counters.ts';
 import type { Command, CommandTable } from '../command-api/command.ts';
 import { ERR } from '../command-api/errors.ts';
 import { REPLY_MODE } from '../command-api/reply-mode.ts';
-import type { ServerContext, Session } from '../command-api/session.ts';
+import { ASKING, type ServerContext, type Session } from '../command-api/session.ts';
 import { FLAG } from '../command-api/spec.ts';
 import type { Transaction } from '../command-api/transaction.ts';
 import { decodeForward, decodeServed, encodeServed, MESSAGE } from '../messages/ring-messages.ts';
@@ -50,6 +50,8 @@ import { RingTransport, type WorkerRings } from './ring-transport.ts';
 import { flagsWithScript } from './script-flags.ts';
 import { Scripts } from './scripts.ts';
 import { routeError, SEVERAL_SHARDS } from './shard-router.ts';
+import { LostSlots } from './slots/lost-slots.ts';
+import { REFUSED, RUNS, SlotGate } from './slots/slot-gate.ts';
 import { Transactions } from './transactions.ts';
 import { WaitingCommands } from './waiting-commands.ts';
 import type { Watches } from './watches.ts';
@@ -101,6 +103,11 @@ export class Dispatcher {
   ringMode = false;
   /** Null: Raft is off. */
   readonly regionGate: RegionGate | null;
+  /** Both are null unless cluster mode is on. */
+  readonly slotGate: SlotGate | null;
+  private readonly lostSlots: LostSlots | null;
+  /** With Raft the worker that holds a reply must know what the command has read and written. The slot gate needs the session. */
+  private readonly mayForward: boolean;
   /** Null: commands that this node cannot serve are refused. */
   relay: Relay | null = null;
   readonly scripts: Scripts;
@@ -138,6 +145,9 @@ export class Dispatcher {
     this.executor = executor;
     this.facts = parts.facts;
     this.regionGate = server.raft === null ? null : new RegionGate(server.raft, executor);
+    const slotGate = (this.slotGate = server.slots === null ? null : new SlotGate(server.slots, executor));
+    this.lostSlots = slotGate === null ? null : new LostSlots(slotGate, parts);
+    this.mayForward = this.regionGate === null && slotGate === null;
     this.memory = executor.memory;
     this.evictor = parts.evictor;
     this.reply = reply;
@@ -150,7 +160,7 @@ export class Dispatcher {
     this.ownerOf = parts.ownerOf;
     const transactions = (this.transactions = new Transactions(parts));
     const { atomicBatch, modes } = transactions;
-    const scripts = (this.scripts = new Scripts({ ...parts, atomicBatch, modes, runtime: server.scripting }));
+    const scripts = (this.scripts = new Scripts({ ...parts, atomicBatch, modes, slotGate, runtime: server.scripting }));
     transactions.scripts = scripts;
     const replies = (this.replies = new CommandReplies({ server, reply, scripts, batch: executor.batch }));
     const runAgain = (session: Session, command: Command, args: Args): void =>
@@ -162,7 +172,7 @@ export class Dispatcher {
     const { reads } = server.pushes;
     const forwarded = (this.forwarded = new ForwardedCommands({ ...parts, transport, replies, reads }));
     this.waiting = new WaitingCommands({
-      ...{ ...parts, transport, replies, forwarded, transactions, scripts },
+      ...{ ...parts, transport, replies, forwarded, transactions, scripts, slotGate },
       regionGate: this.regionGate,
       dispatchAgain: this.dispatchAgain,
     });
@@ -183,6 +193,12 @@ export class Dispatcher {
       const outcome = this.relay.take(session, command, args, bits);
       if (outcome !== RUNS_HERE) return outcome;
     }
+    let waitsForSlot = false;
+    if (this.slotGate !== null) {
+      const verdict = this.slotGate.arrive(session, command, args, bits);
+      if (verdict === REFUSED) return this.redirect(session, command!, args, start);
+      waitsForSlot = verdict !== RUNS;
+    }
     // most commands pass these conditions; refuseByForm has them in full
     if (
       command === null ||
@@ -195,7 +211,7 @@ export class Dispatcher {
       const refusal = refuseByForm(session, command, args);
       if (refusal !== null || command === null) return this.replies.refuse(session, command, refusal!, start);
       if (session.multi !== null) {
-        const outcome = this.inMulti(session, session.multi, command, args, start);
+        const outcome = this.inMulti(session, command, args, bits, waitsForSlot);
         if (outcome !== NOT_QUEUED) return outcome;
       }
       this.executor.ctx.session = session;
@@ -226,6 +242,7 @@ export class Dispatcher {
     session.lastCommand = command.id;
     const began = --this.untimedCalls[command.id] < 0 ? this.timing.begin(command.id) : 0;
     if (this.pushes.log.anyMonitor) feedMonitors(this.pushes.log, session, command, args);
+    if (waitsForSlot) return this.waitForSlot(session, command, args);
     if (hasMode && usesKeys(command)) return this.runAsBatch(session, command, args, bits, began, start);
     if (command.session !== null) {
       if (command.isScript) return this.runAsBatch(session, command, args, bits, began, start);
@@ -270,6 +287,20 @@ export class Dispatcher {
     return this.relay?.retry(session, command, args) ?? this.replies.refuse(session, command, NOT_LEADER, start);
   }
 
+  /** The slot gate has refused. Errors of form and rights come first: a stranger must not learn the addresses of the nodes. */
+  private redirect(session: Session, command: Command, args: Args, start: number): number {
+    const refusal = refuseByForm(session, command, args);
+    if (refusal !== null) return this.replies.refuse(session, command, refusal, start);
+    session.lastCommand = command.id;
+    return this.replies.redirect(session, command, this.slotGate!.error, start);
+  }
+
+  /** Requests in open or held slots run from WaitingCommands, which keeps their checks off the usual path. */
+  private waitForSlot(session: Session, command: Command, args: Args): typeof PARKED {
+    this.waiting.add(session, command, args, session.tracking !== null && this.takesTracks(session));
+    return PARKED;
+  }
+
   /** Rights have changed: this thread learns them before it runs the next command. */
   renew(bits: number): void {
     this.server.users.sync();
@@ -296,7 +327,7 @@ export class Dispatcher {
   }
 
   private isForwarded(shard: number): boolean {
-    return this.ringMode && this.regionGate === null && this.ownerOf[shard] !== this.transport.worker;
+    return this.ringMode && this.mayForward && this.ownerOf[shard] !== this.transport.worker;
   }
 
   /** Runs a command while a slow script runs on this thread. Only few commands may: the others get BUSY, or LATER. */
@@ -343,8 +374,9 @@ export class Dispatcher {
   }
 
   /** A command behind MULTI, EXEC included. Returns NOT_QUEUED for a command that runs at once. */
-  private inMulti(session: Session, transaction: Transaction, command: Command, args: Args, start: number): number {
-    const bits = this.facts.stateBits();
+  private inMulti(session: Session, command: Command, args: Args, bits: number, waitsForSlot: boolean): number {
+    const transaction = session.multi!;
+    const start = this.reply.pos;
     if ((bits & GATE_BITS) === 0 && !this.memory.isLimited && command.isPlain && command.run !== null) {
       return this.queue(session, transaction, command, args, command.flagBits, start);
     }
@@ -360,7 +392,7 @@ export class Dispatcher {
       this.paused.add(session, args, bits);
       return PARKED;
     }
-    if (command.runsTransaction) return this.exec(session, command, args, bits, start);
+    if (command.runsTransaction) return this.exec(session, command, args, bits, waitsForSlot);
     if (duringMulti === 'runs' || duringMulti === 'ends') return NOT_QUEUED;
     session.lastCommand = command.id;
     if (duringMulti === 'refused') {
@@ -385,9 +417,11 @@ export class Dispatcher {
     return ANSWERED;
   }
 
-  private exec(session: Session, command: Command, args: Args, bits: number, start: number): number {
+  private exec(session: Session, command: Command, args: Args, bits: number, waitsForSlot: boolean): number {
+    const start = this.reply.pos;
     this.counters[COMMANDS_PROCESSED]++;
     session.lastCommand = command.id;
+    if (waitsForSlot) return this.waitForSlot(session, command, args);
     const began = --this.untimedCalls[command.id] < 0 ? this.timing.begin(command.id) : 0;
     this.executor.gateBits = bits & PROCESS_BITS;
     this.pushes.reads.begin(session, session.tracks);
@@ -408,8 +442,7 @@ export class Dispatcher {
   }
 
   private forward(session: Session, command: Command, args: Args, shard: number): typeof PARKED {
-    // with Raft the worker that holds a reply must know what the command has read and written
-    if (this.regionGate !== null) return this.wait(session, command, args);
+    if (!this.mayForward) return this.wait(session, command, args);
     const owner = this.ownerOf[shard];
     // it runs here if the shard has just moved to this worker, or if it is too long for a message
     if (owner === this.transport.worker || !this.forwarded.forward(session, command, args, owner))
@@ -430,6 +463,7 @@ export class Dispatcher {
     this.notifyServed();
     if (this.readyKeys.isUnsettled) this.transport.pollAgain();
     this.pushes.log.ringListeners();
+    this.pushes.busLog?.ringListeners();
     this.server.replication.ringFeeders();
     this.transport.publish();
   }
@@ -453,6 +487,7 @@ export class Dispatcher {
    */
   poll(): boolean {
     this.transport.receive(this.onMessage);
+    if (!this.executor.ctx.inScript) this.lostSlots?.check();
     this.waiting.retry();
     this.paused.resume(this.facts.stateBits(), this.dispatchAgain);
     this.publish();
@@ -472,6 +507,7 @@ export class Dispatcher {
     const start = reply.mark();
     const kept = reply.resp;
     reply.resp = session.resp;
+    if (session.asking === ASKING.now && session.multi === null) session.asking = ASKING.next;
     const outcome = this.dispatch(session, args);
     reply.resp = kept;
     if (outcome === ANSWERED) this.replies.complete(session, start);

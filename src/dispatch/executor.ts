@@ -88,6 +88,8 @@ export class Executor {
   readonly f64s: readonly Float64Array[];
   /** The state word when the command passed the gate. */
   gateBits = 0;
+  /** Set for a request in an open slot: a further check under its latches. */
+  guard: (() => boolean) | null = null;
   /** Clock of the batch. */
   clockMs = 0;
   readonly memory: MemoryBudget;
@@ -393,7 +395,7 @@ export class Executor {
 
   /** Is the state still the one that the gate saw (rule "decide under the latch")? If not, releases the latches. */
   checkState(): boolean {
-    if (this.isStateUnchanged()) return true;
+    if (this.isStateUnchanged() && (this.guard === null || this.guard())) return true;
     this.latching.release();
     return false;
   }

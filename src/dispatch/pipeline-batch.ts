@@ -22,7 +22,7 @@ import type { CommandContext } from '../command-api/command-context.ts';
 import { ALLOWED, findDenial } from '../command-api/permission.ts';
 import { LINK_STATE } from '../command-api/relayed.ts';
 import { REPLY_MODE } from '../command-api/reply-mode.ts';
-import type { Session } from '../command-api/session.ts';
+import { ASKING, type Session } from '../command-api/session.ts';
 import type { Args } from '../resp/args.ts';
 import type { ReplyWriter } from '../resp/reply-writer.ts';
 import { GENERATION_BITS, PROCESS_BITS } from '../shard/shared-memory.ts';
@@ -32,6 +32,7 @@ import type { CommandTiming } from './command-timing.ts';
 import type { Executor } from './executor.ts';
 import type { GateFacts } from './gate.ts';
 import { MOST_COMMANDS, type PipelineReader } from './pipeline-reader.ts';
+import type { SlotGate } from './slots/slot-gate.ts';
 
 const COMMANDS_PROCESSED = COUNTER.commandsProcessed;
 /** Commands with longer arguments run alone, because they keep the latch longer. */
@@ -46,6 +47,7 @@ const UNTIMED = -1;
 export interface PipelineHost {
   /** See Dispatcher. */
   readonly generation: number;
+  readonly slotGate: SlotGate | null;
   renew(stateBits: number): void;
   countUse(session: Session, shard: number, commands: number): void;
   /** May commands of this shard run in batches? No while clients use MONITOR, with maxmemory, and for shards that another worker serves. */
@@ -64,6 +66,7 @@ export class PipelineBatch {
   private readonly untimedCalls: Int32Array;
   private readonly replies: CommandReplies;
   private readonly host: PipelineHost;
+  private readonly slotGate: SlotGate | null;
   /** By place in the pipeline: the time of the command in milliseconds, or UNTIMED. */
   private readonly took = new Float64Array(MOST_COMMANDS);
   /** By place in the pipeline: the result of CommandTiming.isExact. */
@@ -101,6 +104,7 @@ export class PipelineBatch {
     this.untimedCalls = parts.timing.countdown;
     this.replies = parts.replies;
     this.host = parts.host;
+    this.slotGate = parts.host.slotGate;
   }
 
   /**
@@ -116,13 +120,14 @@ export class PipelineBatch {
     if ((this.stateBits & (first!.gateBits | second!.gateBits)) !== 0) return 0;
     if ((this.stateBits & GENERATION_BITS) !== this.host.generation) this.host.renew(this.stateBits);
     this.restricted = session.user.isUnrestricted ? null : session.user;
-    if (!this.isAllowed(first!, all[from])) return 0;
+    this.slotGate?.follow(this.stateBits);
+    if (!this.isAllowed(session, first!, all[from])) return 0;
     let i = from;
     do {
       const shard = all[i].keyShard;
       if (!this.host.admitsBatch(shard) || !this.open(session, shard, all[i])) break;
       i = this.underLatch(session, pipeline, i, stopAt, shard);
-    } while (this.continues && i < count && this.goes(commands[i], all[i]));
+    } while (this.continues && i < count && this.goes(session, commands[i], all[i]));
     return i - from;
   }
 
@@ -161,7 +166,7 @@ export class PipelineBatch {
         executor.isStateUnchanged() &&
         this.lastEndedMs - this.firstBeganMs <= MOST_MS &&
         reply.pos <= stopAt;
-    } while (continues && i < count && all[i].keyShard === shard && this.goes(commands[i], all[i]));
+    } while (continues && i < count && all[i].keyShard === shard && this.goes(session, commands[i], all[i]));
     latch.release();
     this.continues = continues;
     if (i > from) this.finish(session, pipeline, from, i, start, failed);
@@ -191,12 +196,15 @@ export class PipelineBatch {
     }
   }
 
-  private goes(command: Command | null, args: Args): boolean {
-    return this.fits(command, args) && (this.stateBits & command!.gateBits) === 0 && this.isAllowed(command!, args);
+  private goes(session: Session, command: Command | null, args: Args): boolean {
+    return (
+      this.fits(command, args) && (this.stateBits & command!.gateBits) === 0 && this.isAllowed(session, command!, args)
+    );
   }
 
   /** What is not allowed is left to the dispatcher, which refuses it. */
-  private isAllowed(command: Command, args: Args): boolean {
+  private isAllowed(session: Session, command: Command, args: Args): boolean {
+    if (this.slotGate !== null && !this.slotGate.isFree(session, command, args.keySlot)) return false;
     return this.restricted === null || findDenial(this.restricted, command, args) === ALLOWED;
   }
 
@@ -216,6 +224,7 @@ export class PipelineBatch {
       session.authenticated &&
       session.multi === null &&
       !session.hasMode &&
+      session.asking === ASKING.no &&
       session.tracking === null &&
       !session.isSubscriber &&
       session.relayed === null &&

@@ -105,6 +105,7 @@ export class PipelineReader {
     for (let i = length - 1; i >= 0; i--) if (buf[start + i] !== beforeBuf[from + i]) return false;
     args.keyHash = before.keyHash;
     args.keyShard = before.keyShard;
+    args.keySlot = before.keySlot;
     args.located = arg;
     return true;
   }

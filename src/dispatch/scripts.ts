@@ -17,6 +17,7 @@ import type { Command } from '../command-api/command.ts';
 import { ALLOWED, findDenial } from '../command-api/permission.ts';
 import type { ServerContext, Session } from '../command-api/session.ts';
 import { FLAG } from '../command-api/spec.ts';
+import { slotOf } from '../keyspace/slot.ts';
 import type { Args } from '../resp/args.ts';
 import { parseLong } from '../resp/numbers.ts';
 import type { ReplyWriter } from '../resp/reply-writer.ts';
@@ -35,6 +36,9 @@ import type { SessionModes } from './modes/session-modes.ts';
 import { feedMonitors } from './monitor-feed.ts';
 import { RecentKeys } from './recent-keys.ts';
 import { refuseInScript } from './rights.ts';
+import { NO_SLOT } from './slots/request-keys.ts';
+import { ScriptSlots } from './slots/script-slots.ts';
+import type { SlotGate } from './slots/slot-gate.ts';
 
 const NO_SUCH_SCRIPT = 'NOSCRIPT No matching script. Please use EVAL.';
 const NO_SUCH_FUNCTION = 'ERR Function not found';
@@ -44,6 +48,7 @@ const BAD_KEYS = 'ERR Bad number of keys provided';
 const BAD_NUMBER = 'ERR value is not an integer or out of range';
 const WRITES_IN_RO = 'ERR Can not execute a script with write flag using *_ro command.';
 const OOM_SCRIPT = "OOM allow-oom flag is not set on the script, can not run it when used memory > 'maxmemory'";
+const NO_CLUSTER = "ERR Can not run script on cluster, 'no-cluster' flag is set.";
 const UNKNOWN_COMMAND = 'ERR Unknown Redis command called from script';
 const NOT_IN_SCRIPTS = 'ERR This Redis command is not allowed from script';
 const WRONG_ARITY = 'ERR Wrong number of args calling Redis command from script';
@@ -67,6 +72,8 @@ interface Called {
   mayWrite: boolean;
   /** It may write although maxmemory is exceeded. */
   ignoresMemory: boolean;
+  /** In cluster mode it may use keys of several slots. */
+  crossesSlots: boolean;
 }
 
 /** What the name of a script command tells. */
@@ -80,12 +87,18 @@ function formOf({ spec: { name } }: Command): CallForm {
   return { isFunction: name.startsWith('fcall'), isSha: name.startsWith('evalsha'), readsOnly: name.endsWith('_ro') };
 }
 
+function declaredSlot({ keys }: Called, { buf, starts, ends }: Args): number {
+  return keys === 0 ? NO_SLOT : slotOf(buf, starts[FIRST_KEY], ends[FIRST_KEY]);
+}
+
 export class Scripts implements ScriptHost {
   private readonly server: ServerContext;
   private readonly executor: Executor;
   private readonly atomicBatch: AtomicBatch;
   /** Null: no client runs the scripts. */
   private readonly modes: SessionModes | null;
+  /** Null: cluster mode is off. */
+  private readonly slots: ScriptSlots | null;
   private readonly runtime: ScriptRuntime;
   private readonly facts: GateFacts;
   private readonly counters: Float64Array;
@@ -121,6 +134,7 @@ export class Scripts implements ScriptHost {
     executor: Executor;
     atomicBatch: AtomicBatch;
     modes?: SessionModes;
+    slotGate?: SlotGate | null;
     runtime: ScriptRuntime;
     facts: GateFacts;
     counters: Float64Array;
@@ -130,6 +144,7 @@ export class Scripts implements ScriptHost {
     this.executor = parts.executor;
     this.atomicBatch = parts.atomicBatch;
     this.modes = parts.modes ?? null;
+    this.slots = parts.slotGate ? new ScriptSlots(parts.slotGate, (shard) => this.latchShard(shard)) : null;
     this.runtime = parts.runtime;
     this.facts = parts.facts;
     this.counters = parts.counters;
@@ -242,7 +257,7 @@ export class Scripts implements ScriptHost {
     if (!header.exists) {
       const staleRefusal = refuseStale(0, this.stateBits());
       if (staleRefusal !== null) return staleRefusal;
-      return { name: sha, isFunction: false, keys, mayWrite: !readsOnly, ignoresMemory: false };
+      return { name: sha, isFunction: false, keys, mayWrite: !readsOnly, ignoresMemory: false, crossesSlots: true };
     }
     return this.checkFlags({ name: sha, isFunction: false, keys, flags: header.flags, readsOnly });
   }
@@ -264,6 +279,7 @@ export class Scripts implements ScriptHost {
     const { flags, name, isFunction, keys } = asked;
     const mayWrite = !flags.has('no-writes');
     const ignoresMemory = flags.has('allow-oom') || !mayWrite;
+    if (this.slots !== null && flags.has('no-cluster')) return NO_CLUSTER;
     if (asked.readsOnly && mayWrite) return WRITES_IN_RO;
     const staleFlag = flags.has('allow-stale') ? FLAG.stale : 0;
     const refusal = mayWrite
@@ -271,7 +287,7 @@ export class Scripts implements ScriptHost {
       : refuseStale(staleFlag, this.stateBits());
     if (refusal !== null) return refusal;
     if (!ignoresMemory && this.facts.overMemory()) return OOM_SCRIPT;
-    return { name, isFunction, keys, mayWrite, ignoresMemory };
+    return { name, isFunction, keys, mayWrite, ignoresMemory, crossesSlots: flags.has('allow-cross-slot-keys') };
   }
 
   /** As in Redis, a script that has read any key has read all keys that it declares. Other keys that it read are tracked, too. */
@@ -297,6 +313,7 @@ export class Scripts implements ScriptHost {
     this.calledArgs = args;
     this.restart = this.wrote = this.reads = false;
     this.isStale = refuseStale(0, this.stateBits()) !== null;
+    this.slots?.begin(declaredSlot(called, args), called.crossesSlots);
     ctx.session = session;
     ctx.isBatch = ctx.inScript = true;
     session.isExecuting = true;
@@ -354,8 +371,9 @@ export class Scripts implements ScriptHost {
     }
     if (this.runtime.store.isKilled(this.server.thread)) return false;
     const command = (known as Command | null | undefined) ?? this.executor.commands.lookup(args);
-    const refusal = this.refuse(command, args);
+    const refusal = this.refuse(command, args) ?? this.refuseBySlot(command!, args);
     if (refusal !== null || command === null) {
+      if (this.restart) return false;
       if (command !== null) this.server.commandStats.rejected(command.id);
       reply.error(refusal!);
       this.server.errorStats.count(reply.buf, 1, reply.pos);
@@ -389,15 +407,30 @@ export class Scripts implements ScriptHost {
     if (command.firstKey > 0 && command.firstKey < args.count) this.recentKeys.locate(args, command.firstKey);
     let outcome = atomicBatch.runNested(command, args, reply, session.db, session.noTouch);
     if (outcome === NEED_MORE) {
-      const before = atomicBatch.latchedCount;
-      if (!atomicBatch.tryLatchMore(ctx.held, ctx.heldCount)) return false;
-      for (let i = before; i < atomicBatch.latchedCount; i++) this.capture(atomicBatch.latched[i]);
+      if (!this.latchMore(ctx.held, ctx.heldCount)) return false;
       outcome = atomicBatch.runNested(command, args, reply, session.db, session.noTouch);
       if (outcome !== DONE) throw new Error(`${command.fullName} needs another shard on its second run`);
     }
     // the script reads the reply now
     if (executor.large.active) executor.large.finish(reply);
     return true;
+  }
+
+  private latchMore(shards: Int32Array, count: number): boolean {
+    const { atomicBatch } = this;
+    const before = atomicBatch.latchedCount;
+    if (!atomicBatch.tryLatchMore(shards, count)) return false;
+    for (let i = before; i < atomicBatch.latchedCount; i++) this.capture(atomicBatch.latched[i]);
+    return true;
+  }
+
+  private latchShard(shard: number): boolean {
+    return this.atomicBatch.holds(shard) || this.latchMore(Int32Array.of(shard), 1) || this.startAgain();
+  }
+
+  private refuseBySlot(command: Command, args: Args): string | null {
+    const { ctx } = this.executor;
+    return this.slots === null || ctx.obeysMaster ? null : this.slots.refuse(this.session!, command, args, ctx.nowMs);
   }
 
   private startAgain(): false {

@@ -30,8 +30,9 @@ export class ShardRouter {
   /** Arguments of `keysOf` that are keys. */
   keyArgs = new Int32Array(64);
   private readonly ctx: CommandContext;
-  private readonly hasher: HalfSipHash;
+  readonly hasher: HalfSipHash;
   private readonly shards: number;
+  private readonly needsSlots: boolean;
   private readonly shardOfSlot: Uint8Array;
   private readonly needed: Uint8Array;
   private readonly prefetcher = new Prefetcher(KEYS_AHEAD);
@@ -40,6 +41,7 @@ export class ShardRouter {
     this.ctx = ctx;
     this.hasher = hasher;
     this.shards = ctx.spaces.length;
+    this.needsSlots = this.shards > 1 || ctx.slots !== null;
     this.shardOfSlot = ctx.shardOfSlot;
     this.needed = new Uint8Array(this.shards);
   }
@@ -66,7 +68,7 @@ export class ShardRouter {
     if (end - start > MAX_KEY_BYTES) return -1;
     args.keyHash = this.hasher.hash(args.buf, start, end);
     args.located = arg;
-    return (args.keyShard = this.shards === 1 ? 0 : this.shardOfSlot[slotOf(args.buf, start, end)]);
+    return (args.keyShard = this.needsSlots ? this.shardOfSlot[(args.keySlot = slotOf(args.buf, start, end))] : 0);
   }
 
   /**

@@ -29,7 +29,8 @@ import { refuseByRights, refuseRemotely } from './rights.ts';
 import type { RingTransport } from './ring-transport.ts';
 import { flagsWithScript } from './script-flags.ts';
 import type { Scripts } from './scripts.ts';
-import { SEVERAL_SHARDS } from './shard-router.ts';
+import { routeError, SEVERAL_SHARDS } from './shard-router.ts';
+import { HELD, OPEN, REFUSED, type SlotGate } from './slots/slot-gate.ts';
 import { execRefused, type Transactions } from './transactions.ts';
 
 /** A command requests priority after this number of failed attempts. */
@@ -39,6 +40,8 @@ const UNKNOWN_CLIENT: SlowLogClient = { addr: '', name: '' };
 
 /** Outcome of `run`: this node no longer serves the region of the command. */
 const ELSEWHERE = -1;
+/** Outcome of `runInSlot`: the slot gate has the error. */
+const REDIRECTED = -2;
 
 interface WaitingCommand {
   /** Null: another worker forwarded the command. */
@@ -77,6 +80,7 @@ export interface WaitingCommandsParts {
   latchPriority: LatchPriority;
   readyKeys: ReadyKeys;
   regionGate: RegionGate | null;
+  slotGate: SlotGate | null;
   dispatchAgain: (session: Session, args: Args) => void;
   /** This thread's. */
   counters: Float64Array;
@@ -162,7 +166,7 @@ export class WaitingCommands {
 
   /** False: the command keeps waiting, and the doorbell will ring when it should be tried again. */
   private attempt(item: WaitingCommand): boolean {
-    const { executor, reply, server, transport } = this.parts;
+    const { executor, reply, replies, server, transport, evictor, facts, slotGate } = this.parts;
     const { large } = executor.ctx;
     large.use(item.privates);
     if (item.session !== null && item.session.peer === null) {
@@ -173,8 +177,16 @@ export class WaitingCommands {
     const start = reply.mark();
     const kept = reply.resp;
     reply.resp = item.resp;
-    const outcome = this.run(item);
+    evictor.makeRoomFor(item.command);
+    const bits = facts.stateBits();
+    const outcome = slotGate === null ? this.run(item, bits, false) : this.runInSlot(item, bits, slotGate);
     reply.resp = kept;
+    if (outcome === REDIRECTED) {
+      this.abandon(item);
+      replies.redirect(item.session!, item.command, slotGate!.error, start);
+      replies.complete(item.session!, start);
+      return true;
+    }
     if (outcome === ELSEWHERE) {
       this.abandon(item);
       item.session!.parked = false;
@@ -197,11 +209,31 @@ export class WaitingCommands {
     this.leavePriority(item);
   }
 
-  /** Passes the gate and runs the command; an outcome of `Executor.execute`. */
-  private run(item: WaitingCommand): number {
-    const { executor, reply, facts, evictor, server, timing, transactions, latchPriority } = this.parts;
-    evictor.makeRoomFor(item.command);
-    const bits = facts.stateBits();
+  /** As `run`, behind the slot gate (rule "open slots are decided under the latch"). */
+  private runInSlot(item: WaitingCommand, bits: number, gate: SlotGate): number {
+    const { executor } = this.parts;
+    const { session, command, args } = item;
+    gate.follow(bits);
+    const verdict = gate.admit(session!, command, args);
+    if (verdict === REFUSED) return REDIRECTED;
+    if (verdict !== OPEN) return this.run(item, bits, verdict === HELD);
+    let isAdmitted = true;
+    executor.guard = () => {
+      // a script that starts again has used the gate for its commands
+      gate.keys.locate(session!, command, args);
+      // without that latch the request uses no key: it names only channels, or fails
+      if (executor.ctx.holds(gate.keys.shard))
+        isAdmitted = gate.admitsKeys(session!, command, args, executor.enterShards());
+      return isAdmitted;
+    };
+    const outcome = this.run(item, bits, false);
+    executor.guard = null;
+    return isAdmitted ? outcome : REDIRECTED;
+  }
+
+  /** Passes the gate and runs the command; an outcome of `Executor.execute`. `isHeld`: its slot makes it wait. */
+  private run(item: WaitingCommand, bits: number, isHeld: boolean): number {
+    const { executor, reply, facts, server, timing, transactions, latchPriority } = this.parts;
     server.users.sync();
     if ((bits & STATE.raft) !== 0 && this.parts.regionGate!.admit(item.session!, item.command, item.args) !== HERE)
       return ELSEWHERE;
@@ -215,7 +247,7 @@ export class WaitingCommands {
       transaction === null
         ? (this.refuseUser(item) ?? refuseByState(item.command, facts, bits))
         : refuseByFlags(flags, facts, bits);
-    const mustPause = refusal === null && isPaused(flags, bits);
+    const mustPause = refusal === null && (isHeld || isPaused(flags, bits));
     this.setThrottled(item, mustPause && (bits & STATE.snapshotFull) !== 0);
     if (refusal !== null) {
       executor.ctx.large.dropPrivates();
@@ -259,9 +291,12 @@ export class WaitingCommands {
     if (command.isScript) return scripts.run(item.session!, command, args, reply, true, priority);
     if (item.session?.hasMode && usesKeys(command))
       return this.parts.transactions.modes.run(item.session, command, args, reply, true, priority);
+    const shard = executor.router.route(command, args, db);
+    if (shard >= SEVERAL_SHARDS) return executor.executeWaiting(command, args, reply, db, item.noTouch, priority);
     // a split may have come while the command waited
-    if (executor.router.route(command, args, db) < SEVERAL_SHARDS) return ELSEWHERE;
-    return executor.executeWaiting(command, args, reply, db, item.noTouch, priority);
+    if (this.parts.regionGate !== null) return ELSEWHERE;
+    reply.error(routeError(shard));
+    return DONE;
   }
 
   private setThrottled(item: WaitingCommand, throttled: boolean): void {

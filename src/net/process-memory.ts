@@ -22,7 +22,7 @@ import { random32 } from '../env/random.ts';
 import { createJournalMemory } from '../journal/journal-memory.ts';
 import { SLOTS } from '../keyspace/slot.ts';
 import type { ThreadStart } from '../messages/thread-messages.ts';
-import { createPubsubMemory } from '../pubsub/pubsub-memory.ts';
+import { createBusLog, createPubsubMemory } from '../pubsub/pubsub-memory.ts';
 import { newHistoryId } from '../replication/history-id.ts';
 import { createReplicationMemory } from '../replication/replication-memory.ts';
 import { createScriptStore } from '../scripting/script-store.ts';
@@ -51,13 +51,14 @@ export function createProcessMemory(
 ): ProcessMemory {
   const workers = mostWorkers(settings.number('max-workers'), firstWorkers);
   const arenaBytes = Math.min(arenaRoom(totalmem()), mostShardBytes);
+  const isCluster = settings.flag('cluster-enabled');
   const databases = settings.number('databases');
   return {
     // a replica loads the snapshot of its master into hidden databases
     shared: createSharedMemory({
       ...{ shards, workers: firstWorkers, mostWorkers: workers, hasRaft: settings.flag('raft') },
       ...{ databases, rootCount: 2 * databases, arenaBytes, hashKey },
-      hasSlotIndex: settings.flag('cluster-enabled'),
+      ...{ isCluster, hasSlotIndex: isCluster },
     }),
     settings: settingsMemory,
     journal: createJournalMemory(shards, {
@@ -82,7 +83,7 @@ export function createProcessMemory(
     largeRequests: createSlowLog(),
     largeReplies: createSlowLog(),
     hotKeys: createHotKeys(workers),
-    pubsub: createPubsubMemory(workers, shards),
+    pubsub: { ...createPubsubMemory(workers, shards), ...(isCluster && { bus: createBusLog() }) },
     scripts: createScriptStore(),
     tls: TlsStore.create(),
     topology: createTopologyMemory(),

@@ -21,7 +21,10 @@ import type { WorkerThread } from './worker-thread.ts';
 
 export function workerContext(
   worker: WorkerThread,
-  waiting: Pick<ServerContext, 'watches' | 'pasts' | 'blocked' | 'feedReaders' | 'users' | 'propagate' | 'raft'>,
+  waiting: Pick<
+    ServerContext,
+    'watches' | 'pasts' | 'blocked' | 'feedReaders' | 'users' | 'propagate' | 'raft' | 'slots'
+  >,
 ): ServerContext {
   const { start, access, durability } = worker;
   const { wallMs, steadyMs } = worker.host.clock;

@@ -4,16 +4,12 @@
  *   PUBLISH on a worker ──► a log with one reader ──► BusMessages.listen ──► other nodes
  *   other nodes ──► BusMessages.deliver ──► the event log of the workers
  */
+
 import { Doorbell } from '../../native-free-shm/doorbell.ts';
+import type { Publication } from '../cluster/bus/packet.ts';
 import { EVENT, EventLog, type LogRecord, READ_ALL, READ_LOST, WANT } from './event-log.ts';
 import type { BusLogMemory, PubsubMemory } from './pubsub-memory.ts';
 import { SubscriptionRegistry } from './subscription-registry.ts';
-
-export interface BusMessage {
-  isShard: boolean;
-  channel: Buffer;
-  message: Buffer;
-}
 
 /** The log of messages for other nodes. Its `ringListeners` wakes the thread of the bus. */
 export function busLog({ log, doorbell }: BusLogMemory): EventLog {
@@ -41,11 +37,11 @@ export class BusMessages {
   }
 
   /** Calls `send` for each message of this node's clients. `onLoss`: this thread fell a whole log behind, and has skipped messages. */
-  listen(send: (message: BusMessage) => void, onLoss: () => void): void {
+  listen(send: (publication: Publication) => void, onLoss: () => void): void {
     const show = ({ kind, buf, aStart, aEnd, bEnd }: LogRecord): void => {
       const own = Buffer.from(buf.subarray(aStart, bEnd));
       const edge = aEnd - aStart;
-      send({ isShard: kind === EVENT.shardMessage, channel: own.subarray(0, edge), message: own.subarray(edge) });
+      send({ isSharded: kind === EVENT.shardMessage, channel: own.subarray(0, edge), message: own.subarray(edge) });
     };
     this.outgoing.want(WANT.subscriptions, true);
     this.doorbell.listen(() => {
@@ -56,10 +52,10 @@ export class BusMessages {
   }
 
   /** Gives a message of another node to the subscribers of this one. False: it is too long. */
-  deliver({ isShard, channel, message }: BusMessage): boolean {
+  deliver({ isSharded, channel, message }: Publication): boolean {
     if (channel.length + message.length > this.local.maxBytes) return false;
     const both = Buffer.concat([channel, message]);
-    this.registry.publish(isShard, this.local, both, 0, channel.length, channel.length, both.length);
+    this.registry.publish(isSharded, this.local, both, 0, channel.length, channel.length, both.length);
     this.local.ringListeners();
     return true;
   }

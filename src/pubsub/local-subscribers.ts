@@ -39,6 +39,10 @@ export class NamedListeners {
     return this.byName.size === 0;
   }
 
+  names(): string[] {
+    return [...this.byName.keys()];
+  }
+
   of(name: string): ListenersOfName | null {
     return this.byName.get(name) ?? null;
   }

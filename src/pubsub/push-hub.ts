@@ -7,6 +7,7 @@
 
 import { takeAll } from '../../native-free-shm/deferred-cleanup.ts';
 import { ReplyWriter } from '../resp/reply-writer.ts';
+import { busLog } from './bus-messages.ts';
 import { ChangePushes } from './change-pushes.ts';
 import { ALL_SHARDS, EVENT, EventLog, LogRecord, READ_LOST, READ_MORE, WANT } from './event-log.ts';
 import { type DeliverOn, isForNode, writeKeyEvent } from './key-event-records.ts';
@@ -25,6 +26,8 @@ const ARRAY = 42;
 
 export class PushHub {
   readonly log: EventLog;
+  /** Messages for the other nodes. Null: cluster mode is off. */
+  readonly busLog: EventLog | null;
   readonly transactionMessages: TransactionMessages;
   /** The messages in `batch` must wait for the journals. */
   private isBatchHeld = false;
@@ -64,6 +67,7 @@ export class PushHub {
   }) {
     const { memory, worker, workers } = parts;
     this.log = new EventLog(memory.log, worker, parts.ringWorker);
+    this.busLog = memory.bus === undefined ? null : busLog(memory.bus);
     this.registry = new SubscriptionRegistry(memory.registry, worker, workers, parts.hashKey);
     this.tracking = new TrackingClients({
       memory: memory.tracking,
@@ -143,6 +147,28 @@ export class PushHub {
     this.forgetIfIdle(listener);
     this.onSubscription?.(listener, topic, name, false);
     return true;
+  }
+
+  /** Ends all subscriptions to some shard channels, and tells the clients. Must not be called during a batch. */
+  endShardChannels(isLost: (name: string) => boolean, onEnd: (listener: Listener) => void): void {
+    const { out } = this;
+    const names = this.shardChannels.names().filter(isLost);
+    if (names.length === 0) return;
+    this.catchUp();
+    for (const name of names) {
+      for (const listener of [...(this.shardChannels.of(name)?.all ?? [])]) {
+        this.unsubscribe(listener, TOPIC.shardChannel, name);
+        if (listener.peer !== null) onEnd(listener);
+        out.rewind(0);
+        out.resp = listener.resp;
+        out.push(3);
+        out.bulkText('sunsubscribe');
+        out.bulkText(name);
+        out.integer(listener.subscriptions!.sharded);
+        this.send(listener, out.buf, 0, out.pos, -1);
+      }
+    }
+    this.flush();
   }
 
   private tableOf(topic: number): NamedListeners | PatternTable {

@@ -26,6 +26,8 @@ export class Args {
   located = 0;
   keyHash = 0;
   keyShard = 0;
+  /** Only in cluster mode, and only for a command that has just arrived. */
+  keySlot = 0;
 
   /** `capacity`: arguments that fit without growing. */
   constructor(capacity: number = FIRST_CAPACITY) {

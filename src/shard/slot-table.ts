@@ -1,8 +1,8 @@
 /**
- * Cluster mode: which node serves each slot, and in which slots writes wait. Workers decide by a copy (src/cluster/slot-view.ts).
+ * Cluster mode: which node serves each slot, and in which slots writes wait. Workers decide by a copy (slot-view.ts).
  *
  *   layout   a SlotLayout as JSON
- *   holds    Int32: number of changes | number of holds in all slots | number of holds, for each slot
+ *   holds    Int32: number of changes | number of holds in all slots | for each slot: holds of writes, and in the upper half holds of all commands
  *
  * A change takes no latch. It raises the generation of the state word, so each command that has no latches yet passes the gate again.
  * A thread that takes a shard's latch after the change has seen the last command that ran there by the old table.
@@ -39,6 +39,7 @@ export interface SlotLayout {
 const CHANGES = 0;
 const ALL_HOLDS = 1;
 const FIRST_SLOT = 2;
+const FULL_HOLD = 1 << 16;
 
 export class SlotTable {
   private readonly json: SharedJson<SlotLayout>;
@@ -81,17 +82,30 @@ export class SlotTable {
     this.addHolds(slots, -1);
   }
 
-  heldSlots(): number[] {
-    const held: number[] = [];
+  /** As `holdWrites`, but reads wait, too. */
+  holdCommands(slots: Ranges): void {
+    this.addHolds(slots, FULL_HOLD);
+  }
+
+  releaseCommands(slots: Ranges): void {
+    this.addHolds(slots, -FULL_HOLD);
+  }
+
+  /** The slots in which writes wait. True: reads wait, too. */
+  heldSlots(): Map<number, boolean> {
+    const held = new Map<number, boolean>();
     if (Atomics.load(this.holds, ALL_HOLDS) === 0) return held;
-    for (let slot = 0; slot < SLOTS; slot++) if (this.holds[FIRST_SLOT + slot] !== 0) held.push(slot);
+    for (let slot = 0; slot < SLOTS; slot++) {
+      const holds = this.holds[FIRST_SLOT + slot];
+      if (holds !== 0) held.set(slot, holds >= FULL_HOLD);
+    }
     return held;
   }
 
   private addHolds(slots: Ranges, step: number): void {
     for (const [first, last] of slots) {
       for (let slot = first; slot <= last; slot++) Atomics.add(this.holds, FIRST_SLOT + slot, step);
-      Atomics.add(this.holds, ALL_HOLDS, step * (last - first + 1));
+      Atomics.add(this.holds, ALL_HOLDS, Math.sign(step) * (last - first + 1));
     }
     this.announce();
   }

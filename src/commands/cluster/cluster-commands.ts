@@ -1,5 +1,6 @@
 /** CLUSTER, ASKING, READONLY and READWRITE. Without `cluster-ports` or Raft they reply like a Redis server with `cluster-enabled no`. */
 
+import type { Session } from '../../command-api/session.ts';
 import type { CommandDocArgument, CommandSpec, FlagName, SessionHandler } from '../../command-api/spec.ts';
 import {
   block,
@@ -27,6 +28,7 @@ import {
   clusterSlots,
   inCluster,
 } from './cluster-topology.ts';
+import { askNext, replicaReads } from './redirect-options.ts';
 import { countKeysInSlot, getKeysInSlot, keySlot, shardOfSlotArgument } from './slot-keys.ts';
 import { slotStats } from './slot-stats.ts';
 
@@ -189,8 +191,17 @@ function helpLines({ name, summary, arguments: parts = [] }: CommandSpec): strin
 const HELP = helpCommand('CLUSTER', '5.0.0', 'cluster', [], [...REPORTS, ...OF_RAFT].flatMap(helpLines));
 
 /** These commands prevent redirects. With cluster-ports every node serves every key, so they have nothing to change. */
-function redirectOption(name: string, flags: FlagName[], summary: string, ofRaft?: RaftHandler): CommandSpec {
-  const accept = inCluster((_session, _args, reply) => reply.ok());
+function redirectOption(
+  name: string,
+  flags: FlagName[],
+  summary: string,
+  change: (session: Session) => void,
+  ofRaft?: RaftHandler,
+): CommandSpec {
+  const accept = inCluster((session, _args, reply) => {
+    if (session.server.slots !== null) change(session);
+    reply.ok();
+  });
   const session = ofRaft === undefined ? accept : withRaft(ofRaft, accept);
   return command(name, '3.0.0', 1, flags, [], { summary, complexity: 'O(1)', acl: ['connection'], session });
 }
@@ -202,7 +213,19 @@ export const CLUSTER_COMMANDS: CommandSpec[] = [
     ...REFUSED,
     { ...HELP, session: inCluster(HELP.session!) },
   ]),
-  redirectOption('asking', ['fast'], 'Allows the next command on a slot that is being imported.'),
-  redirectOption('readonly', ['loading', 'stale', 'fast'], 'Allows reads from a replica on this connection.', readOnly),
-  redirectOption('readwrite', ['loading', 'stale', 'fast'], 'Ends the effect of READONLY.', readWrite),
+  redirectOption('asking', ['fast'], 'Allows the next command on a slot that is being imported.', askNext),
+  redirectOption(
+    'readonly',
+    ['loading', 'stale', 'fast'],
+    'Allows reads from a replica on this connection.',
+    replicaReads(true),
+    readOnly,
+  ),
+  redirectOption(
+    'readwrite',
+    ['loading', 'stale', 'fast'],
+    'Ends the effect of READONLY.',
+    replicaReads(false),
+    readWrite,
+  ),
 ];

@@ -9,7 +9,7 @@ import { ERR } from '../../command-api/errors.ts';
 import { databaseArgument } from '../../command-api/integer-arguments.ts';
 import type { Session } from '../../command-api/session.ts';
 import type { Args } from '../../resp/args.ts';
-import { parseLong } from '../../resp/numbers.ts';
+import { parseInteger, parseLong } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { BAD_CLIENT_NAME, isPrintable, setClientName } from './client-text.ts';
 import { clearTracking } from './client-tracking.ts';
@@ -121,6 +121,8 @@ function replyHello(session: Session, reply: ReplyWriter): void {
 }
 
 export function select(session: Session, args: Args, reply: ReplyWriter): void {
+  if (session.server.slots !== null && Math.abs(parseInteger(args.buf, args.starts[1], args.ends[1])) > 0)
+    return reply.error('ERR SELECT is not allowed in cluster mode');
   const db = databaseArgument(args, 1, session.server.databases, reply);
   if (Number.isNaN(db)) return;
   session.db = db;
@@ -135,7 +137,7 @@ export function reset(session: Session, _args: Args, reply: ReplyWriter): void {
   const clients = session.server.clients;
   clients.describe(session.record, { name: '' });
   clients.setUser(session.record, session.user.name, session.user.number);
-  clients.setFlag(session.record, CLIENT_FLAG.noEvict | CLIENT_FLAG.noTouch, false);
+  clients.setFlag(session.record, CLIENT_FLAG.noEvict | CLIENT_FLAG.noTouch | CLIENT_FLAG.readsReplica, false);
   clearTracking(session);
   reply.simple('RESET');
 }

@@ -140,6 +140,8 @@ export function copy(ctx: CommandContext, args: Args, reply: ReplyWriter): void 
       return reply.error(ERR.SYNTAX);
     }
   }
+  if (dbTo !== 0 && ctx.slots !== null)
+    return reply.error('ERR Copying to another database is not allowed in cluster mode');
   if (dbTo === ctx.db && sameBytes(args, 1, 2)) return reply.error(SAME_OBJECT);
   const h = ctx.findRead(1);
   if (h === 0) return reply.integer(0);
@@ -154,6 +156,7 @@ export function copy(ctx: CommandContext, args: Args, reply: ReplyWriter): void 
 }
 
 export function move(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
+  if (ctx.slots !== null) return reply.error('ERR MOVE is not allowed in cluster mode');
   const dbTo = databaseArgument(args, 2, ctx.ks.databases, reply);
   if (Number.isNaN(dbTo)) return;
   if (dbTo === ctx.db) return reply.error(SAME_OBJECT);

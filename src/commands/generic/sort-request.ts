@@ -70,13 +70,17 @@ export class SortRequest {
 }
 
 /** BY with a star and GET read keys that only the elements name. */
-export function sortReadsUnnamedKeys(args: Args): string | null {
+export function unnamedKeysOption(args: Args): string | null {
   for (let i = FIRST_OPTION; i + 1 < args.count; i += 1 + valuesOf(args, i)) {
     const option = args.equalsIgnoreCase(i, 'get') ? 'GET' : args.equalsIgnoreCase(i, 'by') ? 'BY' : null;
-    if (option === 'GET' || (option === 'BY' && hasStar(args, i + 1)))
-      return `ERR ${option} option of SORT denied due to insufficient ACL permissions.`;
+    if (option === 'GET' || (option === 'BY' && hasStar(args, i + 1))) return option;
   }
   return null;
+}
+
+export function sortReadsUnnamedKeys(args: Args): string | null {
+  const option = unnamedKeysOption(args);
+  return option === null ? null : `ERR ${option} option of SORT denied due to insufficient ACL permissions.`;
 }
 
 /** Patterns with a star refer to keys in any shard, so all shards are latched. */

@@ -12,7 +12,7 @@ import type { Args } from '../../resp/args.ts';
 import { parseFloatStrict } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { SortPattern } from './sort-pattern.ts';
-import { SortRequest } from './sort-request.ts';
+import { SortRequest, unnamedKeysOption } from './sort-request.ts';
 
 const NOT_NUMBERS = "ERR One or more scores can't be converted into double";
 const LARGEST_OWN_BLOCK_BYTES = 128 * 1024;
@@ -34,6 +34,9 @@ let to = 0;
 
 export function sort(ctx: CommandContext, args: Args, mayStore: boolean, reply: ReplyWriter): void {
   if (!request.parse(args, mayStore, reply)) return;
+  // a master of Redis 7.4 allows patterns within the slot, and sends the command
+  const option = ctx.slots === null || ctx.isRecord ? null : unnamedKeysOption(args);
+  if (option !== null) return reply.error(`ERR ${option} option of SORT denied in Cluster mode.`);
   const h = ctx.findRead(1);
   const { ks } = ctx;
   const type = h === 0 ? TYPE_LIST : ks.typeOf(h);

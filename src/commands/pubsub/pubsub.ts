@@ -3,6 +3,7 @@
 import { wrongFormError } from '../../command-api/errors.ts';
 import type { Session } from '../../command-api/session.ts';
 import { shardOfSlot, slotOf } from '../../keyspace/slot.ts';
+import { EVENT } from '../../pubsub/event-log.ts';
 import { TOPIC } from '../../pubsub/subscription-registry.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
@@ -63,12 +64,25 @@ function noteCounts(session: Session): void {
 }
 
 export function publish(session: Session, args: Args, isShard: boolean, reply: ReplyWriter): void {
-  const { registry, log, transactionMessages } = session.server.pushes;
+  const { registry, log, busLog, transactionMessages } = session.server.pushes;
   const to = session.isExecuting && session.server.raft !== null ? transactionMessages : log;
   if (args.length(1) + args.length(2) > log.maxBytes) return reply.error(MESSAGE_TOO_LONG);
   const { buf, starts, ends } = args;
   reply.integer(registry.publish(isShard, to, buf, starts[1], ends[1], starts[2], ends[2]));
-  session.server.propagate(session, isShard ? 'SPUBLISH' : 'PUBLISH', args, 1);
+  if (busLog === null) return session.server.propagate(session, isShard ? 'SPUBLISH' : 'PUBLISH', args, 1);
+  // replicas get it over the bus, too
+  busLog.append(
+    isShard ? EVENT.shardMessage : EVENT.message,
+    -1,
+    0,
+    0,
+    buf,
+    starts[1],
+    ends[1],
+    buf,
+    starts[2],
+    ends[2],
+  );
 }
 
 /** Cluster clients add up the replies of all nodes. So one node of cluster-ports reports a name: the one that would count it as a key. */

@@ -45,6 +45,7 @@ export function flushall(ctx: CommandContext, args: Args, reply: ReplyWriter): v
 }
 
 export function swapdb(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
+  if (ctx.slots !== null) return reply.error('ERR SWAPDB is not allowed in cluster mode');
   // a change of leader could leave half of the keys swapped
   if (ctx.hasRegions) return reply.error(ERR.CROSS_REGION);
   const a = int32Argument(args, 1, reply, 'ERR invalid first DB index');

@@ -15,6 +15,7 @@ const LINK_STATES = ['connect', 'connecting', 'sync', 'connected', 'connect', 'h
 /** Stores the setting at once, because CONFIG REWRITE may follow in the same transaction. The role changes soon after. */
 export function replicaof(session: Session, args: Args, reply: ReplyWriter): void {
   const { settings, control } = session.server;
+  if (session.server.slots !== null) return reply.error('ERR REPLICAOF not allowed in cluster mode.');
   if (session.server.replication.failover !== FAILOVER.none)
     return reply.error('ERR REPLICAOF not allowed while failing over.');
   const isMaster = args.equalsIgnoreCase(1, 'no') && args.equalsIgnoreCase(2, 'one');
@@ -65,6 +66,8 @@ function fail(reply: ReplyWriter, error: string): null {
 export function failover(session: Session, args: Args, reply: ReplyWriter): void {
   const { server } = session;
   const { replication, control } = server;
+  if (server.slots !== null)
+    return reply.error('ERR FAILOVER not allowed in cluster mode. Use CLUSTER FAILOVER command instead.');
   const isUnderWay = replication.failover !== FAILOVER.none;
   if (args.count === 2 && args.equalsIgnoreCase(1, 'abort')) {
     if (!isUnderWay) return reply.error('ERR No failover in progress.');

@@ -6,6 +6,7 @@
  *
  * Invariant 1: old blocks of a shard are read only after `hasEnded` was false under the same hold of its latch.
  */
+
 import { VersionView } from '../../../native-free-shm/block-versions.ts';
 import { type CleanupSteps, latchFor } from '../../../native-free-shm/deferred-cleanup.ts';
 import { TableWalk } from '../../../native-free-shm/table-walk.ts';
@@ -14,6 +15,7 @@ import { type Past, PastError, type PastTable } from '../../command-api/past.ts'
 import { NoRoomForCopy, ValueCopy } from '../../keyspace/value-copy.ts';
 import { ViewedEntry } from '../../keyspace/viewed-entry.ts';
 import type { ShardVersions } from '../../shard/shard-versions.ts';
+import type { SlotOwners } from '../../shard/slot-view.ts';
 import type { ClientPasts } from './client-pasts.ts';
 import { CopyOwner } from './old-copies.ts';
 
@@ -26,6 +28,8 @@ const VERSIONS_PER_STEP = 64;
 export class ClientSnapshot implements Past {
   readonly atMs: number;
   readonly owner = new CopyOwner();
+  /** In cluster mode: the owners of the slots at its beginning. */
+  readonly slots: SlotOwners | undefined;
   /** A large value is being copied, and the client's command waits. */
   isCopying = false;
   private readonly pasts: ClientPasts;
@@ -42,6 +46,7 @@ export class ClientSnapshot implements Past {
     const { versions, spaces } = pasts.access;
     this.pasts = pasts;
     this.atMs = atMs;
+    this.slots = pasts.executor.ctx.slots?.owners;
     this.versions = versions;
     this.epoch = Math.max(...versions.map((shard) => shard.lastEpoch)) + 1;
     this.readers = versions.map(() => 0);

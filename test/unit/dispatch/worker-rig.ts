@@ -52,6 +52,7 @@ export interface RigOptions {
   shards?: number;
   arenaBytes?: number;
   hasRaft?: boolean;
+  isCluster?: boolean;
   maxMessageBytes?: number;
   /** The journals of one worker, instead of the stubs. */
   journals?: () => Journal[];
@@ -347,6 +348,7 @@ export class WorkerRig {
       workers: options.workers ?? 1,
       shards: options.shards ?? 1,
       hasRaft: options.hasRaft ?? false,
+      isCluster: options.isCluster ?? false,
       arenaBytes: options.arenaBytes ?? 2 ** 28,
       maxMessageBytes: options.maxMessageBytes ?? 2 ** 30,
       journals: options.journals ?? (() => this.journals as unknown as Journal[]),
@@ -358,6 +360,7 @@ export class WorkerRig {
       databases: DATABASES,
       arenaBytes: full.arenaBytes,
       hasRaft: full.hasRaft,
+      isCluster: full.isCluster,
       hashKey: HASH_KEY,
     });
     this.journals = Array.from({ length: shards }, (_, shard) => new StubJournal(shard));
