@@ -198,10 +198,12 @@ function redirectOption(
   change: (session: Session) => void,
   ofRaft?: RaftHandler,
 ): CommandSpec {
-  const accept = inCluster((session, _args, reply) => {
-    if (session.server.slots !== null) change(session);
+  const ignore = inCluster((_session, _args, reply) => reply.ok());
+  const accept: SessionHandler = (session, args, reply) => {
+    if (session.server.slots === null) return ignore(session, args, reply);
+    change(session);
     reply.ok();
-  });
+  };
   const session = ofRaft === undefined ? accept : withRaft(ofRaft, accept);
   return command(name, '3.0.0', 1, flags, [], { summary, complexity: 'O(1)', acl: ['connection'], session });
 }
