@@ -28,7 +28,14 @@ export const FLAG = {
   handshake: 32,
   noAddress: 64,
   noFailover: 512,
+  /** In a header: the sender knows the extensions of Redis 7.2. Redis 7.0 logs a warning for each of them. */
+  extensions: 1024,
 } as const;
+
+export const isNodeId = (text: string): boolean => /^[0-9a-z]{40}$/.test(text);
+
+/** Can an address or a name stand in a line of nodes.conf? */
+export const isPlainName = (text: string): boolean => /^[!-~]{0,255}$/.test(text) && !/[,="'\\@]/.test(text);
 
 export interface Address {
   /** '': unknown. */

@@ -1,0 +1,131 @@
+/** The protocol of Redis Cluster as a function of state, event and time. It has no socket, file, timer or clock. See README.md. */
+import { runCommand } from './bus-commands.ts';
+import { BusState, TICK_MS } from './bus-state.ts';
+import type { BusEvent, BusOutput, BusSettings, ClusterConfig, LocalFacts } from './bus-types.ts';
+import { restoreConfig } from './bus-view.ts';
+import { runElection } from './elections.ts';
+import { suspectIfSilent, updateClusterState } from './failure-detection.ts';
+import { noteOffset, onPacket } from './incoming-packets.ts';
+import { sameAddress } from './known-node.ts';
+import { answerOwedPings, onLinkDown, onLinkUp, sendExtraPing, tendLink } from './link-upkeep.ts';
+import { isCatchingUp, onPaused, tendManualFailover } from './manual-failover.ts';
+import { endBans, isHandshakeOverdue, removePeer } from './membership.ts';
+import { broadcast, headerOf, sendNews } from './outgoing-packets.ts';
+import type { Publication } from './packet.ts';
+import { reviewOwnMaster } from './replica-migration.ts';
+import { answer, onSaved, showChanges, startSave } from './step-results.ts';
+
+export type { BusState };
+
+/** `config`: null for a new node. `random` gives numbers in [0, 1); the ids of nodes come from it. */
+export function createBus(
+  config: ClusterConfig | null,
+  settings: BusSettings,
+  random: () => number,
+  now: number,
+): BusState {
+  const state = new BusState(settings, random, now);
+  const { myself } = state;
+  if (config !== null) restoreConfig(state, config);
+  applySettings(state, settings);
+  state.savedClaim = state.claim();
+  state.grant = { isMaster: myself.isMaster, slots: myself.slots };
+  state.log(
+    'notice',
+    `${config === null ? 'No cluster configuration found' : 'Node configuration loaded'}, I'm ${myself.id}`,
+  );
+  return state;
+}
+
+/** Changes `state` in place. `now` is in Unix milliseconds, and may jump. */
+export function step(state: BusState, event: BusEvent, now: number): BusOutput[] {
+  state.clockLead = Math.max(state.clockLead, state.now - now);
+  state.now = now + state.clockLead;
+  handle(state, event);
+  showChanges(state);
+  startSave(state);
+  const { outputs } = state;
+  state.outputs = [];
+  return outputs;
+}
+
+/** The time between ticks. It is short while a paused master waits for this replica. */
+export function tickDelayMs(state: BusState): number {
+  return isCatchingUp(state) ? 1 : TICK_MS;
+}
+
+function handle(state: BusState, event: BusEvent): void {
+  switch (event.type) {
+    case 'tick':
+      return tick(state, event.facts);
+    case 'packet': {
+      const link = state.links.get(event.link);
+      if (link !== undefined) onPacket(state, link, event.packet);
+      return;
+    }
+    case 'link-up':
+      return onLinkUp(state, event.link, event.remoteIp, event.localIp);
+    case 'link-down':
+      return onLinkDown(state, event.link);
+    case 'command':
+      return answer(state, event.request, runCommand(state, event.command));
+    case 'saved':
+      return onSaved(state);
+    case 'paused':
+      return onPaused(state, event.pause, event.offset);
+    case 'publish':
+      return publish(state, event.publication);
+    case 'settings':
+      return applySettings(state, event.settings);
+  }
+}
+
+function tick(state: BusState, facts: LocalFacts): void {
+  const wasStuck = state.facts.isStuck;
+  state.facts = facts;
+  if (wasStuck) answerOwedPings(state);
+  if (noteOffset(state, state.myself, facts.offset)) sendNews(state);
+  tendPeers(state);
+  sendExtraPing(state);
+  endBans(state);
+  tendManualFailover(state);
+  runElection(state);
+  reviewOwnMaster(state);
+  if (!state.isUp) updateClusterState(state);
+}
+
+function tendPeers(state: BusState): void {
+  // If this thread has stood still, the answers of that time are still unread.
+  const heardUntil = Math.min(state.now, state.tickedAt + 2 * TICK_MS);
+  state.tickedAt = state.now;
+  let suspectsVoter = false;
+  for (const node of state.peers.values()) {
+    if (isHandshakeOverdue(state, node, heardUntil)) removePeer(state, node);
+    else tendLink(state, node, heardUntil);
+    if (suspectIfSilent(state, node, heardUntil) && node.isVoter) suspectsVoter = true;
+  }
+  // With the next ping the report would come up to half a timeout later.
+  if (suspectsVoter && state.myself.isVoter) sendNews(state, state.voters());
+}
+
+function publish(state: BusState, { isSharded, channel, message }: Publication): void {
+  const { head } = state.myself;
+  const receivers = isSharded ? [head, ...state.replicasOf(head)] : state.peers.values();
+  broadcast(
+    state,
+    { type: isSharded ? 'publishshard' : 'publish', header: headerOf(state), channel, message },
+    receivers,
+  );
+}
+
+function applySettings(state: BusState, settings: BusSettings): void {
+  const { myself } = state;
+  const { hostname, humanName, neverFailsOver } = settings;
+  const learnedIp = state.settings.address.ip === '' ? myself.address.ip : '';
+  const address = { ...settings.address, ip: settings.address.ip || learnedIp };
+  const hasNewName = hostname !== myself.hostname || humanName !== myself.humanName;
+  if (hasNewName || neverFailsOver !== myself.neverFailsOver || !sameAddress(address, myself.address)) state.announce();
+  Object.assign(myself, { address, hostname, humanName, neverFailsOver });
+  state.settings = settings;
+  state.needsView = true;
+}

@@ -1,0 +1,142 @@
+/** How nodes join, change their address and leave. */
+import type { BusState } from './bus-state.ts';
+import { noteReport } from './failure-detection.ts';
+import { KnownNode, type Link, NEVER, NO_ADDRESS, sameAddress } from './known-node.ts';
+import { closeLink, dial } from './link-upkeep.ts';
+import { type Address, FLAG, type Gossip, type Header, type Heartbeat } from './packet.ts';
+
+export const FORGET_SECONDS = 60;
+const MIN_HANDSHAKE_MS = 1000;
+const CLOCK_TOLERANCE_MS = 500;
+
+function addPeer(state: BusState, node: KnownNode): void {
+  state.peers.set(node.id, node);
+  state.needsView = true;
+  dial(state, node);
+}
+
+export function removePeer(state: BusState, node: KnownNode): void {
+  closeLink(state, node.dialled);
+  closeLink(state, node.accepted);
+  state.peers.delete(node.id);
+  for (const other of state.peers.values()) {
+    other.reports.delete(node);
+    if (other.master === node) other.master = null;
+  }
+  for (const open of [state.migrating, state.importing])
+    for (const [slot, peer] of open) if (peer === node) open.delete(slot);
+  state.changed();
+}
+
+export function forget(state: BusState, id: string, seconds: number): void {
+  const node = state.find(id);
+  if (node === state.myself || node === state.myself.master) return;
+  state.forgotten.set(id, Math.max(state.forgotten.get(id) ?? NEVER, state.now + 1000 * seconds));
+  if (node !== undefined) removePeer(state, node);
+}
+
+export function endBans(state: BusState): void {
+  for (const [id, until] of state.forgotten) if (until < state.now) state.forgotten.delete(id);
+}
+
+export function startHandshake(state: BusState, address: Address, greeting: 'meet' | 'ping'): void {
+  if (state.nodes().some((node) => node.handshake !== null && sameAddress(node.address, address))) return;
+  const node = new KnownNode(state.newId(), address);
+  node.handshake = { greeting, startedAt: state.now };
+  addPeer(state, node);
+}
+
+export function isHandshakeOverdue(state: BusState, { handshake }: KnownNode, heardUntil: number): boolean {
+  return (
+    handshake !== null && heardUntil - handshake.startedAt > Math.max(state.settings.nodeTimeoutMs, MIN_HANDSHAKE_MS)
+  );
+}
+
+/** A heartbeat on a dialled link shows who listens at the address. If that is not `node`, the link is closed. */
+export function identify(state: BusState, node: KnownNode, link: Link, header: Header): void {
+  if (node.handshake === null) {
+    if (node.id === header.sender) return;
+    state.log('notice', `Node ${header.sender} answers at the address of node ${node.id}`);
+    return moveTo(state, node, NO_ADDRESS);
+  }
+  const known = state.find(header.sender);
+  if (known !== undefined || state.peers.has(header.sender)) {
+    if (known !== undefined && known !== state.myself) moveTo(state, known, addressOf(header, link));
+    return removePeer(state, node);
+  }
+  state.peers.delete(node.id);
+  node.id = node.groupId = header.sender;
+  node.handshake = null;
+  node.address = { ...node.address, port: header.address.port, tlsPort: header.address.tlsPort };
+  state.peers.set(node.id, node);
+  state.forgotten.delete(node.id);
+  state.log('verbose', `Handshake with node ${node.id} completed.`);
+  state.changed();
+}
+
+export function addressOf({ address }: Header, link: Link): Address {
+  return { ip: address.ip || link.remoteIp, port: address.port, tlsPort: address.tlsPort, busPort: address.busPort };
+}
+
+export function moveTo(state: BusState, node: KnownNode, address: Address): void {
+  if (sameAddress(node.address, address)) return;
+  if (address.ip !== node.address.ip || address.busPort !== node.address.busPort) closeLink(state, node.dialled);
+  node.address = address;
+  if (node.hasAddress)
+    state.log('notice', `Address updated for node ${node.id}, now ${address.ip}:${address.port || address.tlsPort}`);
+  state.changed();
+}
+
+/** Without cluster-announce-ip, this node's address is the one at which others reach it. */
+export function learnOwnIp(state: BusState, link: Link, isMeet: boolean): void {
+  const { address, isUnconfirmed } = state.myself;
+  // The address in nodes.conf is wrong if the node has moved while it was down.
+  if (!isMeet && address.ip !== '' && !isUnconfirmed) return;
+  state.myself.isUnconfirmed = false;
+  if (state.settings.address.ip !== '' || address.ip === link.localIp) return;
+  state.myself.address = { ...address, ip: link.localIp };
+  state.log('notice', `IP address for this node updated to ${link.localIp}`);
+  state.changed();
+}
+
+export function learnDetails(state: BusState, sender: KnownNode, { header, extensions }: Heartbeat): void {
+  sender.knowsExtensions = (header.flags & FLAG.extensions) !== 0;
+  update(state, sender, 'neverFailsOver', (header.flags & FLAG.noFailover) !== 0);
+  // Redis 7.2 leaves all extensions out until it knows that the receiver reads them.
+  const isComplete = extensions.groupId !== '' || !sender.knowsExtensions;
+  if (isComplete || extensions.hostname !== '') update(state, sender, 'hostname', extensions.hostname);
+  if (isComplete) update(state, sender, 'humanName', extensions.humanName);
+  if (extensions.groupId !== '') update(state, sender, 'groupId', extensions.groupId);
+  for (const { id, seconds } of extensions.forgotten)
+    if (id !== sender.id) forget(state, id, Math.min(seconds, FORGET_SECONDS));
+}
+
+function update<Key extends keyof KnownNode>(state: BusState, node: KnownNode, key: Key, value: KnownNode[Key]): void {
+  if (node[key] === value) return;
+  node[key] = value;
+  state.changed();
+}
+
+export function learnGossip(state: BusState, sender: KnownNode, entry: Gossip): void {
+  if (entry.id === state.myself.id) return;
+  const node = state.peers.get(entry.id);
+  const hasAddress = (entry.flags & FLAG.noAddress) === 0 && entry.address.ip !== '';
+  if (node === undefined) {
+    if (!hasAddress || state.forgotten.has(entry.id)) return;
+    const added = new KnownNode(entry.id, entry.address);
+    added.isMaster = (entry.flags & FLAG.replica) === 0;
+    state.changed();
+    return addPeer(state, added);
+  }
+  const isReachable = (entry.flags & (FLAG.suspected | FLAG.failed)) === 0;
+  if (sender.isMaster) noteReport(state, node, sender, isReachable);
+  if (!isReachable) return;
+  if (node.health === 'ok') adoptPong(state, node, 1000 * entry.pongReceived + state.clockLead);
+  else if (hasAddress && !node.dialled?.isUp) moveTo(state, node, entry.address);
+}
+
+/** A pong that another node got saves a ping. In a large cluster that is most of the traffic. */
+function adoptPong(state: BusState, node: KnownNode, pongAt: number): void {
+  if (node.awaitedSince !== NEVER || node.reports.size > 0 || pongAt > state.now + CLOCK_TOLERANCE_MS) return;
+  node.pongAt = Math.max(node.pongAt, Math.min(pongAt, state.now));
+}

@@ -1,0 +1,98 @@
+/** Makes and sends packets. A header shows the last saved claim, so a slow disk delays news but no heartbeat. */
+import type { BusState } from './bus-state.ts';
+import type { KnownNode, Link } from './known-node.ts';
+import { type Extensions, FLAG, type Gossip, type Header, type Heartbeat, type Packet } from './packet.ts';
+
+/** The first heartbeat of a link names more nodes, so that a new node soon knows them all. */
+const FIRST_GOSSIP = 20;
+const MIN_GOSSIP = 3;
+const MAX_ENTRIES = 4096;
+
+export function headerOf(state: BusState): Header {
+  const claim = state.savedClaim;
+  const finalOffset = state.pause?.offset ?? null;
+  return {
+    sender: claim.sender,
+    address: state.settings.address,
+    flags: claim.flags | FLAG.myself | FLAG.extensions,
+    master: claim.master,
+    currentEpoch: claim.currentEpoch,
+    epoch: claim.epoch,
+    slots: claim.slots,
+    offset: finalOffset ?? state.myself.offset,
+    isUp: state.isUp,
+    isPaused: finalOffset !== null,
+  };
+}
+
+/** A stuck node sends nothing, because its peers take any packet as a sign of life. */
+export function canSend(state: BusState, link: Link | null): link is Link {
+  return link?.isUp === true && !state.facts.isStuck;
+}
+
+export function send(state: BusState, link: Link | null, packet: Packet): void {
+  if (canSend(state, link)) state.outputs.push({ type: 'send', links: [link.id], packet });
+}
+
+export function sendTo(state: BusState, node: KnownNode, packet: Packet): void {
+  send(state, node.dialled?.isUp ? node.dialled : node.accepted, packet);
+}
+
+export function broadcast(state: BusState, packet: Packet, to: Iterable<KnownNode> = state.peers.values()): void {
+  const links = [];
+  for (const { dialled, handshake } of to) if (handshake === null && canSend(state, dialled)) links.push(dialled.id);
+  if (links.length > 0) state.outputs.push({ type: 'send', links, packet });
+}
+
+export function sendHeartbeat(state: BusState, link: Link | null, type: Heartbeat['type']): void {
+  if (!canSend(state, link)) return;
+  const gossip = gossipFor(state, link);
+  link.hasGossiped = true;
+  if (type !== 'pong') link.pings.push(state.now);
+  send(state, link, { type, header: headerOf(state), gossip, extensions: extensionsFor(state, link.node) });
+}
+
+/** A pong that nobody asked for spreads news and needs no answer. */
+export function sendNews(state: BusState, to: Iterable<KnownNode> = state.peers.values()): void {
+  for (const node of to) if (node.handshake === null) sendHeartbeat(state, node.dialled, 'pong');
+}
+
+/** All suspected nodes, and a random tenth of the others. */
+function gossipFor(state: BusState, link: Link): Gossip[] {
+  const entries: Gossip[] = [];
+  const others: KnownNode[] = [];
+  for (const node of state.peers.values()) {
+    if (node.handshake !== null || node === link.node) continue;
+    if (node.health === 'suspected' && entries.length < MAX_ENTRIES) entries.push(gossipAbout(state, node));
+    else if (node.dialled?.isUp || node.isVoter) others.push(node);
+  }
+  let wanted = Math.max(link.hasGossiped ? MIN_GOSSIP : FIRST_GOSSIP, Math.floor(others.length / 10));
+  for (let at = 0; at < others.length; at++) {
+    if (state.random() * (others.length - at) >= wanted) continue;
+    entries.push(gossipAbout(state, others[at]));
+    wanted--;
+  }
+  return entries;
+}
+
+function gossipAbout(state: BusState, node: KnownNode): Gossip {
+  return {
+    id: node.id,
+    address: node.address,
+    flags: node.flags,
+    pingSent: Math.floor(state.unixMs(node.awaitedSince) / 1000),
+    pongReceived: Math.floor(state.unixMs(node.pongAt) / 1000),
+  };
+}
+
+function extensionsFor(state: BusState, receiver: KnownNode | null): Extensions {
+  const { hostname, humanName, head } = state.myself;
+  if (!receiver?.knowsExtensions) return { hostname, humanName: '', groupId: '', forgotten: [] };
+  const forgotten = [];
+  for (const [id, until] of state.forgotten) {
+    // Rounded down: else the nodes would prolong the ban for each other without end.
+    const seconds = Math.floor((until - state.now) / 1000) - 1;
+    if (seconds > 0 && forgotten.length < MAX_ENTRIES) forgotten.push({ id, seconds });
+  }
+  return { hostname, humanName, groupId: head.groupId, forgotten };
+}

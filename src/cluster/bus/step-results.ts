@@ -1,0 +1,84 @@
+/** Turns the changes of a step into outputs, in a safe order (rule "save before you claim"). */
+import type { BusState, Grant, Held } from './bus-state.ts';
+import type { BusReply } from './bus-types.ts';
+import { configOf, viewOf } from './bus-view.ts';
+import { requestVotes, sendVote } from './elections.ts';
+import { updateClusterState } from './failure-detection.ts';
+import { type KnownNode, sameAddress } from './known-node.ts';
+import { sendNews } from './outgoing-packets.ts';
+import { intersect, sameSlots } from './slot-ranges.ts';
+
+/** The role of master comes before the slots, and goes after them. Held writes go on last, and get their redirect. */
+export function showChanges(state: BusState): void {
+  const { myself, outputs } = state;
+  if (state.needsView) {
+    narrow(state.grant, myself);
+    if (state.saving !== null) narrow(state.saving.grant, myself);
+    if (state.following !== null && state.grant.isMaster) {
+      state.following = null;
+      outputs.push({ type: 'promote', dropsData: false });
+    }
+    updateClusterState(state);
+    state.view = viewOf(state);
+    state.needsView = false;
+    outputs.push({ type: 'view', view: state.view });
+    if (myself.master !== null) follow(state, myself.master);
+    else if (state.lostSlots.length > 0 && state.following === null) {
+      outputs.push({ type: 'drop-keys', slots: state.lostSlots });
+    }
+    if (myself.master !== null || state.following === null) state.lostSlots = [];
+  }
+  if (state.isPaused && state.pause === null) {
+    state.isPaused = false;
+    outputs.push({ type: 'resume' });
+  }
+}
+
+function narrow(grant: Grant, myself: KnownNode): void {
+  grant.isMaster &&= myself.isMaster;
+  grant.slots = intersect(grant.slots, myself.slots);
+}
+
+function follow(state: BusState, node: KnownNode): void {
+  const { following } = state;
+  const { address } = node;
+  if (!node.hasAddress || (following?.node === node && sameAddress(following.address, address))) return;
+  state.following = { node, address };
+  state.outputs.push({ type: 'follow', node: node.id, address });
+}
+
+export function startSave(state: BusState): void {
+  if (!state.needsSave || state.saving !== null) return;
+  const { isMaster, slots } = state.myself;
+  state.saving = { claim: state.claim(), grant: { isMaster, slots }, held: state.held };
+  state.held = [];
+  state.needsSave = false;
+  state.outputs.push({ type: 'save', config: configOf(state) });
+}
+
+export function onSaved(state: BusState): void {
+  if (state.saving === null) throw new Error('the cluster bus has not asked for a save');
+  const { claim, grant, held } = state.saving;
+  state.saving = null;
+  state.savedClaim = claim;
+  state.needsView ||= grant.isMaster !== state.grant.isMaster || !sameSlots(grant.slots, state.grant.slots);
+  state.grant = grant;
+  showChanges(state);
+  for (const one of held) release(state, one);
+}
+
+function release(state: BusState, held: Held): void {
+  if (held.type === 'vote') sendVote(state, held.candidate, held.epoch);
+  else if (held.type === 'vote-request') requestVotes(state, held.election);
+  else if (held.type === 'announcement') sendNews(state);
+  else state.outputs.push(held);
+}
+
+/** An OK leaves when the effect of the command is visible and saved. */
+export function answer(state: BusState, request: number, reply: BusReply): void {
+  showChanges(state);
+  const output = { type: 'reply', request, reply } as const;
+  const unsaved = state.needsSave ? state.held : state.saving?.held;
+  if (unsaved !== undefined && 'status' in reply) unsaved.push(output);
+  else state.outputs.push(output);
+}
