@@ -30,7 +30,7 @@ export class ShardRouter {
   /** Arguments of `keysOf` that are keys. */
   keyArgs = new Int32Array(64);
   private readonly ctx: CommandContext;
-  readonly hasher: HalfSipHash;
+  private readonly hasher: HalfSipHash;
   private readonly shards: number;
   private readonly needsSlots: boolean;
   private readonly shardOfSlot: Uint8Array;

@@ -69,7 +69,6 @@ export interface InProcessOptions {
   databases?: number;
   /** More than `databases`: the others are hidden. */
   rootCount?: number;
-  isCluster?: boolean;
   arenaBytes?: number;
   /** False: nothing is recorded. */
   journalled?: boolean;
@@ -228,7 +227,6 @@ export class InProcess {
       shards,
       workers: 1,
       databases: options.databases ?? 16,
-      isCluster: options.isCluster ?? false,
       rootCount: options.rootCount ?? options.databases ?? 16,
       arenaBytes: options.arenaBytes ?? 2 ** 30,
       hashKey: [0x12345678, 0x0abcdef0],
