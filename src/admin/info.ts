@@ -284,6 +284,7 @@ const PLAIN_STATS: readonly [field: string, counter: CounterName][] = [
   ['total_net_repl_input_bytes', 'replicationInputBytes'],
   ['slave_expires_tracked_keys', 'localDeadlines'],
   ['unexpected_error_replies', 'failedMasterCommands'],
+  ['migrate_cached_sockets', 'cachedLinks'],
   ['sync_full', 'fullSyncs'],
   ['sync_partial_ok', 'partialSyncs'],
   ['sync_partial_err', 'refusedPartialSyncs'],
@@ -291,7 +292,6 @@ const PLAIN_STATS: readonly [field: string, counter: CounterName][] = [
 
 /** Fields of features that do not exist in this version. */
 const UNUSED_STATS: readonly string[] = [
-  ...['migrate_cached_sockets'],
   ...[
     'evicted_scripts',
     'total_forks',

@@ -9,6 +9,7 @@ export const KEPT_COUNTERS: readonly string[] = [
   'scriptHeapBytes',
   'busyMs',
   'localDeadlines',
+  'cachedLinks',
 ];
 
 export const COUNTER_NAMES = [
@@ -54,6 +55,7 @@ export const COUNTER_NAMES = [
   'refusedPartialSyncs',
   'replicationInputBytes',
   'failedMasterCommands',
+  'cachedLinks',
   'localDeadlines',
 ] as const;
 export type CounterName = (typeof COUNTER_NAMES)[number];

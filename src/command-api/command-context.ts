@@ -12,6 +12,7 @@
 import { COUNTER } from '../admin/server-counters.ts';
 import type { KeyEvent } from '../keyspace/key-events.ts';
 import type { Keyspace } from '../keyspace/keyspace.ts';
+import type { PayloadBuild } from '../keyspace/payload-build.ts';
 import { slotOf } from '../keyspace/slot.ts';
 import type { ReadTracking } from '../pubsub/read-tracking.ts';
 import type { RaftWords } from '../raft/raft-memory.ts';
@@ -105,6 +106,8 @@ export class CommandContext {
   servesWaiter = false;
   /** Long values: their bytes are copied without latches. */
   large = new LargeValues();
+  /** The value of the running command's payload, if it was built beforehand (CommandSpec.payloadArg). */
+  build: PayloadBuild | null = null;
   /** Words of the process (PROCESS); null only in tests. */
   process: Int32Array | null = null;
   /** Null: Raft is off, or this context applies records. */

@@ -96,6 +96,8 @@ export class Command {
   readonly fitsPipelineBatch: boolean;
   /** First argument of `storedValues`; 0: none. */
   readonly firstValue: number;
+  /** As in the spec; 0: none. */
+  readonly payloadArg: number;
   subcommands: NameTable | null = null;
   /** Clients use another name (rename-command). */
   isRenamed = false;
@@ -129,6 +131,7 @@ export class Command {
     this.keepsCachingChoice = (parent?.spec ?? spec).keepsCachingChoice === true;
     this.isPlain = !this.isContainer && !this.runsOnClientThread && (this.flagBits & FLAG.protected) === 0;
     this.firstValue = spec.storedValues?.first ?? 0;
+    this.payloadArg = spec.payloadArg ?? 0;
     this.oneKey = this.reach === REACH.keys && !keys.movable && keys.first > 0 && keys.first === keys.last;
     const isOnlyKey = this.oneKey && spec.keyUse === undefined && !spec.keys[0].flags.includes('not_key');
     this.onlyKeyUse = isOnlyKey ? keyUseOf(spec.keys[0].flags) : -1;
@@ -159,9 +162,6 @@ export class Command {
     return this.subcommands === null || this.spec.hiddenSubcommands ? [] : this.subcommands.commands;
   }
 }
-
-/** Redis's commands that do not exist here yet. rename-command accepts them, so that Redis's configuration files work. */
-const NOT_BUILT = ['migrate', 'restore-asking'];
 
 /** Longest name that fits into the two words of the quick table. */
 const QUICK_BYTES = 8;
@@ -309,7 +309,6 @@ export class CommandTable {
    */
   rename(name: string, newName: string): string | null {
     const command = this.byName(name);
-    if (command === null && NOT_BUILT.includes(name.toLowerCase())) return null;
     if (command === null || command.parent !== null) return `there is no command '${name}'`;
     const wanted = newName.toLowerCase();
     if (HTTP_WORDS.includes(wanted)) return `'${newName}' is how HTTP requests begin, which are always refused`;

@@ -29,6 +29,7 @@ import type { SlotView } from '../shard/slot-view.ts';
 import { ClientTraffic } from './client-traffic.ts';
 import type { Command, CommandTable } from './command.ts';
 import type { HotKeys } from './hot-keys.ts';
+import type { KeyMover } from './key-move.ts';
 import type { Past, PastOpener } from './past.ts';
 import { LINK_STATE, type Relayed } from './relayed.ts';
 import { REPLY_MODE } from './reply-mode.ts';
@@ -62,6 +63,8 @@ export interface ServerContext extends InfoSource {
   readonly pasts: PastOpener;
   readonly blocked: WaitingClients;
   readonly feedReaders: FeedClients;
+  /** Absent where there are no sockets (tests). */
+  readonly keyMover?: KeyMover;
   /** Pub/sub, client-side caching and MONITOR. */
   readonly pushes: PushHub;
   readonly cleanup: DeferredCleanup;
@@ -182,6 +185,8 @@ export class Session implements Listener {
   isExecuting = false;
   /** The command that blocks this client (BLPOP …). */
   blocked: BlockedCommand | null = null;
+  /** It waits for the reply of MIGRATE, outside EXEC. */
+  isMovingKeys = false;
   /** The reply of EXEC while elements of it are still missing, because other threads produce them. */
   spliced: SplicedReply | null = null;
   /** Settings changed in the running EXEC. They are applied after it, because that may need all latches. */

@@ -139,7 +139,7 @@ export interface CommandSpec {
   docFlags?: ('deprecated' | 'syscmd')[];
   reach?: Reach;
   /** For reach 'chosen': the one shard that this call latches, or a SHARD_CHOICE. Runs before the latches are taken. */
-  shardChoice?: (args: Args, spaces: readonly Keyspace[], db: number) => number;
+  shardChoice?: (args: Args, spaces: readonly Keyspace[], db: number, shardOfSlot: Uint8Array) => number;
   /** For keys with `variable_flags`: the flags that apply with these arguments. */
   keyUse?: (args: Args) => KeyFlag[];
   /** Arguments that are names of channels, or of patterns of channels. The user must be allowed to use them. */
@@ -155,6 +155,8 @@ export interface CommandSpec {
    * only key, or to the key before it. Long ones are copied to the shard before the command runs (large-values.ts).
    */
   storedValues?: { first: number; step: number };
+  /** The argument with a DUMP payload for its only key. A long one is read in steps before the command runs (CommandContext.build). */
+  payloadArg?: number;
   /**
    * Its reply has the only copy of what it removed (LPOP) or assigned to the client (XREADGROUP). The client gets this reply even if the
    * journal cannot be written; other writes then reply with an error.

@@ -82,14 +82,25 @@ export class DataDirectory {
     }
     if (this.dataSet === null) {
       if (hasRaft) return wished;
-      this.dataSet = createDataSet(this.place, wished);
+      this.dataSet = createDataSet(this.place, wished, this.isStriped);
     } else if (insists && this.dataSet.shards !== wished) {
       throw new DataSetError(
         `The data set in ${this.place.folder} has ${this.dataSet.shards} shards, the setting shards says ${wished}. ` +
           'Their number is fixed when the data set is created.',
       );
     }
+    if (this.isStriped && (hasRaft || this.settings.flag('cluster-ports'))) {
+      throw new DataSetError(
+        `The data set in ${this.place.folder} was made in cluster mode, so raft and cluster-ports cannot use it. ` +
+          'Start without them, run SAVE, stop, and move the folder away. The next start loads the snapshot.',
+      );
+    }
     return this.dataSet.shards;
+  }
+
+  /** After `open`: the map of slots to shards (createSlotMap). A data set keeps the one that it was made with. */
+  get isStriped(): boolean {
+    return this.dataSet === null ? this.settings.flag('cluster-enabled') : this.dataSet.isStriped === true;
   }
 
   /** A new Raft group reads the old files once, so it must not guess which ones are current. */
@@ -171,7 +182,7 @@ export class DataDirectory {
     if (this.redis === null || memory.feedsRounds) return;
     this.redis = null;
     const shards = access.spaces.length;
-    const written = await writeDataSet(this.place, shards, snapshots, () => {});
+    const written = await writeDataSet(this.place, memory, snapshots, () => {});
     if (typeof written === 'string') throw new DataSetError(`The data taken over cannot be written: ${written}`);
     const { keys, fileBytes, aside } = written;
     this.dataSet = written.dataSet;

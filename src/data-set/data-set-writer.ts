@@ -1,6 +1,6 @@
 /** Writes memory as a new data set: for each shard a snapshot as its base, and an empty increment. */
 import { type ManifestFile, rdbBaseFileName } from '../persistence/aof-manifest.ts';
-import { beginMaking, type DataSet, finishMaking, type Place } from '../persistence/data-set.ts';
+import { beginMaking, type DataSet, finishMaking, type Place, type Sharding } from '../persistence/data-set.ts';
 import { type HiddenData, type Snapshots, WORKING_NAME } from './snapshots.ts';
 
 export interface WrittenDataSet {
@@ -17,13 +17,13 @@ export interface WrittenDataSet {
  */
 export async function writeDataSet(
   place: Place,
-  shards: number,
+  sharding: Sharding,
   snapshots: Snapshots,
   started: () => void,
 ): Promise<WrittenDataSet | string> {
-  const written = await writeBases(place, shards, snapshots, started);
+  const written = await writeBases(place, sharding.shards, snapshots, started);
   if (typeof written === 'string') return written;
-  return { ...finishMaking(place, shards, written.bases), keys: written.keys, fileBytes: written.fileBytes };
+  return { ...finishMaking(place, sharding, written.bases), keys: written.keys, fileBytes: written.fileBytes };
 }
 
 /** Writes only the bases, under the working name of the data set. `finishMaking` or `finishReplacing` must follow. */

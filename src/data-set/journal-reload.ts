@@ -59,6 +59,8 @@ async function reloadLocked(parts: ReloadParts): Promise<string | null> {
   const written = !isOn && loadsAof ? readDataSet(home) : null;
   if (isOn && !isClaimed(access.process, home)) return ELSEWHERE;
   if (written !== null && written.shards !== memory.shards) return `the data set has ${written.shards} shards`;
+  if (written !== null && (written.isStriped === true) !== memory.isStriped)
+    return 'the data set has another map of slots';
   const place = isOn || written !== null ? home : { ...home, folder: `${home.folder}.reload` };
   const isTemporary = place !== home;
   let problem: string | null = null;

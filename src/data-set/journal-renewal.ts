@@ -127,7 +127,7 @@ export class JournalRenewal {
     const words = Array.from({ length: memory.shards }, (_, shard) => new JournalWords(memory, shard));
     const starts = words.map((one) => one.loadHead());
     const oldFds = words.map(({ i32, fd }) => i32[fd]);
-    const dataSet = finishReplacing(place, memory.shards, bases, starts);
+    const dataSet = finishReplacing(place, memory, bases, starts);
     const policies = wantedPolicies(settings, memory.shards);
     for (const shard of recoverShards(place, dataSet, { loadTruncated: false, warn() {} }))
       openJournal(memory, shard.shard, startOf(shard, policies[shard.shard]));

@@ -109,7 +109,7 @@ export function writeUnused(parts: RewriteParts, started: () => void): Promise<s
     const inUse = claimOnce(access.process, place, host);
     if (inUse !== null) return inUse;
     try {
-      const written = await writeDataSet(place, memory.shards, snapshots, started);
+      const written = await writeDataSet(place, memory, snapshots, started);
       if (typeof written === 'string') return written;
       if (written.aside !== null) removeFolderQuietly(systemFiles, written.aside);
       return null;

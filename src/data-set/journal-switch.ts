@@ -80,7 +80,7 @@ function writeAndOpen(
   const starts = journals.map((journal) => journal.head());
   const dataSet = replaceDataSet(
     place,
-    memory.shards,
+    memory,
     (shard, writer) => dumpKeyspace(access.spaces[shard], writer, rules),
     starts,
   );

@@ -21,17 +21,21 @@ import type { Args } from '../resp/args.ts';
 import type { ReplyWriter } from '../resp/reply-writer.ts';
 import { INTEREST, SHARD, SHARD_F64 } from '../shard/shared-memory.ts';
 import { BUSY, DONE, type Executor, GATE } from './executor.ts';
+import { KEY_IS_MOVING } from './key-locks.ts';
 import { routeError, SEVERAL_SHARDS } from './shard-router.ts';
 
 /** Outcome of `runNested`: the command needs shards that are not latched; nothing has happened. */
 export const NEED_MORE = 3;
 
+const LOCKS = INTEREST.locks;
 const NEWEST_MS = SHARD_F64.newestMs;
 
 export class AtomicBatch {
   /** The latched shards, in the first `latchedCount` places. */
   readonly latched: Int32Array;
   latchedCount = 0;
+  /** `runNested` has refused a write of a locked key. A script that can be undone waits instead. */
+  hasMetLock = false;
   /** Null: Raft is off. */
   messages: TransactionMessages | null = null;
   private readonly executor: Executor;
@@ -145,8 +149,21 @@ export class AtomicBatch {
     }
     for (let i = 0; i < ctx.heldCount; i++) if (this.latchedMark[ctx.held[i]] === 0) return NEED_MORE;
     ctx.beginNextOfBatch(args, db, noTouch);
-    executor.runCommand(command, args, reply);
+    this.hasMetLock = this.hasLocks && executor.locks.stopCommand(command, args);
+    if (this.hasMetLock) reply.error(KEY_IS_MOVING);
+    else executor.runCommand(command, args, reply);
     return DONE;
+  }
+
+  /** MIGRATE has locked a key in a latched shard. */
+  get hasLocks(): boolean {
+    return (this.ctx.listening & LOCKS) !== 0;
+  }
+
+  /** Ends a batch that has changed nothing, and must wait for a locked key. */
+  waitForLocks(): number {
+    this.releaseLatches();
+    return BUSY;
   }
 
   /** For a routed command. The gate has seen only the keys that the batch declares. */

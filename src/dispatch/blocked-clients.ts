@@ -242,8 +242,10 @@ export class BlockedClients implements WaitingClients {
   /** The client stays parked while its command runs again; it may block anew. */
   private runAgain(blocked: BlockedCommand): void {
     const { session, command, args } = blocked;
+    this.deadlines.remove(blocked);
     this.forget(blocked);
     session.blocked = null;
+    if (session.peer === null) return;
     this.clients.setFlag(session.record, CLIENT_FLAG.waiting, false);
     this.answers!.runAgain(session, command, args);
   }
@@ -371,7 +373,8 @@ export class BlockedClients implements WaitingClients {
     blocked.requests = blocked.requests.filter(({ shard }) => shard !== served.droppedShard);
     const { reply } = served;
     if (reply.subarray(0, DENIED.length).equals(DENIED)) this.logDenial(blocked);
-    if (served.kind === SERVED_KIND.timeout) this.answer(blocked, blocked.timedOut, NO_COMMAND);
+    if (served.kind === SERVED_KIND.again) this.runAgain(blocked);
+    else if (served.kind === SERVED_KIND.timeout) this.answer(blocked, blocked.timedOut, NO_COMMAND);
     else if (served.kind === SERVED_KIND.error) this.answer(blocked, (to) => to.error(UNBLOCKED), NO_COMMAND);
     else this.answer(blocked, (to) => to.raw(reply, 0, reply.length), served);
   }

@@ -7,7 +7,7 @@
  *             PausedCommands                         WaitingCommands, or ForwardedCommands to the owner of the shard
  *
  * Invariant 1: a parked session runs no further command until its reply has come, so each client sees its commands run in order. It is
- *              in one place only: PausedCommands, WaitingCommands, ForwardedCommands, BlockedClients, or with the acceptor.
+ *              in one place only: PausedCommands, WaitingCommands, ForwardedCommands, BlockedClients, KeyMoves, or with the acceptor.
  */
 
 import type { LatchPriority } from '../../native-free-shm/latch-priority.ts';
@@ -38,6 +38,7 @@ import {
   refuseToReplica,
   refuseToSubscriber,
 } from './gate.ts';
+import { hasLongPayload } from './long-payloads.ts';
 import type { MemoryBudget } from './memory-budget.ts';
 import type { ClientPasts } from './modes/client-pasts.ts';
 import { refuseByMode, usesKeys } from './modes/session-modes.ts';
@@ -261,12 +262,13 @@ export class Dispatcher {
     const shard = this.executor.router.route(command, args, session.db);
     if (shard < SEVERAL_SHARDS) return this.replies.refuse(session, command, routeError(shard), start);
     if (shard >= 0) this.countUse(session, shard, 1);
+    if (command.payloadArg !== 0 && hasLongPayload(command, args)) return this.wait(session, command, args);
     if (shard >= 0 && this.isForwarded(shard) && !command.runsOnClientThread)
       return this.forward(session, command, args, shard);
     this.executor.gateBits = bits & PROCESS_BITS;
     const outcome = this.executor.execute(command, args, reply, session.db, session.noTouch);
     if (outcome === DONE) {
-      if (command.runsOnClientThread && session.blocked !== null) return PARKED;
+      if (command.runsOnClientThread && (session.blocked !== null || session.isMovingKeys)) return PARKED;
       if (began !== 0) this.timing.end(command, args, began, session);
       return this.replies.finish(session, command, start);
     }

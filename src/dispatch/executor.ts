@@ -26,11 +26,13 @@ import type { Listener } from '../pubsub/push-listener.ts';
 import type { ReadTracking } from '../pubsub/read-tracking.ts';
 import type { Args } from '../resp/args.ts';
 import type { ReplyWriter } from '../resp/reply-writer.ts';
+import type { InterestTable } from '../shard/interest-table.ts';
 import type { ShardVersions } from '../shard/shard-versions.ts';
 import { INTEREST, PROCESS, SHARD, SHARD_F64, type ShardHeader } from '../shard/shared-memory.ts';
 import { BatchEffects } from './batch-effects.ts';
 import { CommandLatches, type CommandLatchParts } from './command-latches.ts';
 import { noteWaits } from './durability-waits.ts';
+import { KeyLocks } from './key-locks.ts';
 import type { MemoryBudget } from './memory-budget.ts';
 import { VersionedCommands } from './modes/versioned-commands.ts';
 import { ShardRouter } from './shard-router.ts';
@@ -38,7 +40,7 @@ import { ShownKeys } from './shown-keys.ts';
 
 /** Outcomes of `execute`. */
 export const DONE = 0;
-/** A latch is busy; nothing has happened. */
+/** A latch is busy, or a key is locked; nothing has happened. */
 export const BUSY = 1;
 /** The state of the server has changed since the gate; nothing has happened. */
 export const GATE = 2;
@@ -49,6 +51,7 @@ const MAX_LATCHED_BYTES = MAX_LATCHED_COPY_BYTES;
 const DENY_OOM = FLAG.denyoom;
 const READONLY = FLAG.readonly;
 const SETTLING = INTEREST.settling;
+const OBSTACLES = INTEREST.settling | INTEREST.locks;
 const VERSIONING = PROCESS.versioning;
 
 /** Memory reserved for a write besides its arguments: growth of the table, a heap page, small results. */
@@ -65,6 +68,7 @@ export interface ExecutorParts extends CommandLatchParts {
   /** Process words. */
   process: Int32Array;
   hasher: HalfSipHash;
+  interests: readonly InterestTable[];
   versions: readonly ShardVersions[];
   /** Shared with another executor whose commands are in the same batches. */
   batch?: BatchEffects;
@@ -81,6 +85,7 @@ export class Executor {
   readonly commands: CommandTable;
   readonly router: ShardRouter;
   readonly latching: CommandLatches;
+  readonly locks: KeyLocks;
   readonly batch: BatchEffects;
   readonly large: LargeValues;
   readonly versioned: VersionedCommands;
@@ -111,6 +116,7 @@ export class Executor {
     this.commands = parts.commands;
     this.router = new ShardRouter(ctx, parts.hasher);
     this.latching = new CommandLatches(parts);
+    this.locks = new KeyLocks(ctx, this.router, parts.interests);
     this.batch = parts.batch ?? new BatchEffects(parts.latches.length);
     this.shown = new ShownKeys(ctx, parts.journals, this.router, this.batch);
     ctx.versions = new KeyVersions(ctx, parts.versions, parts.process);
@@ -177,7 +183,13 @@ export class Executor {
     ctx.begin(args, reply, db, this.enterShards(), noTouch);
     if (ctx.rules !== null) this.touchRuled(command, args);
     else for (let i = 0; i < ctx.heldCount; i++) this.touch(ctx.held[i]);
-    if ((ctx.listening & SETTLING) !== 0) return this.giveWay();
+    if ((ctx.listening & OBSTACLES) !== 0) {
+      if ((ctx.listening & SETTLING) !== 0) return this.giveWay();
+      if (this.locks.stopCommand(command, args)) {
+        this.latching.release();
+        return BUSY;
+      }
+    }
     const start = reply.pos;
     this.runCommand(command, args, reply);
     if (this.publish()) batch.noteWrite(command, start);

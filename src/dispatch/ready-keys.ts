@@ -234,9 +234,7 @@ export class ReadyKeys {
     reply.resp = (who.options & REQUEST_OPTION.resp3) !== 0 ? 3 : 2;
     const isReady = command.spec.isReady;
     if (refusal === null && isReady !== undefined && !isReady(ctx, args)) {
-      // `isReady` may have removed expired keys
-      ctx.stageEffects(null);
-      executor.publish();
+      this.publishExpired();
       return SKIPPED;
     }
     if (!this.clients.claim(who.place, who.ticket)) {
@@ -244,8 +242,10 @@ export class ReadyKeys {
       return SKIPPED;
     }
     const began = this.steadyMs();
-    if (refusal === null) this.run(command);
-    else reply.error(refusal);
+    const mustWait = (ctx.listening & INTEREST.locks) !== 0 && executor.locks.stopCommand(command, args);
+    if (refusal !== null) reply.error(refusal);
+    else if (mustWait) this.publishExpired();
+    else this.run(command);
     const ranMs = this.steadyMs() - began;
     const own = Array.from(ctx.held.subarray(0, ctx.heldCount));
     const isGone = queues.drop(request, WAITERS_PER_PIECE);
@@ -253,7 +253,7 @@ export class ReadyKeys {
       worker: who.worker,
       sessionId: who.sessionId,
       ticket: who.ticket,
-      kind: SERVED_KIND.reply,
+      kind: mustWait && refusal === null ? SERVED_KIND.again : SERVED_KIND.reply,
       droppedShard: isGone ? shard : -1,
       wrote: command.isWrite && refusal === null,
       ranMs,
@@ -325,6 +325,12 @@ export class ReadyKeys {
     // `isReady` only reads
     ctx.writes = false;
     ctx.reads?.beginForwarded(who.record, who.worker, (who.options & REQUEST_OPTION.tracks) !== 0);
+  }
+
+  /** `isReady` may have removed expired keys. */
+  private publishExpired(): void {
+    this.ctx.stageEffects(null);
+    this.executor.publish();
   }
 
   private run(command: Command): void {

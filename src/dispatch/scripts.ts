@@ -170,11 +170,15 @@ export class Scripts implements ScriptHost {
     modes?.begin(session, command, args);
     const outcome = (modes ?? atomicBatch).latchCollected(reply, called.mayWrite, waits, priority);
     if (outcome !== DONE) return outcome;
+    const mayMeetLock = atomicBatch.hasLocks && called.mayWrite;
+    if (mayMeetLock && executor.locks.isAnyKeyLocked(command, args)) return atomicBatch.waitForLocks();
     if (modes?.answers(reply)) {
       atomicBatch.releaseLatches();
       return DONE;
     }
-    this.undoable = atomicBatch.latchedCount < ctx.spaces.length;
+    const hasAllLatches = atomicBatch.latchedCount === ctx.spaces.length;
+    this.undoable = !hasAllLatches || mayMeetLock;
+    atomicBatch.hasMetLock = false;
     if (this.undoable) for (let i = 0; i < atomicBatch.latchedCount; i++) this.capture(atomicBatch.latched[i]);
     const mark = reply.mark();
     const changes = ctx.counters[COUNTER.changes];
@@ -183,6 +187,7 @@ export class Scripts implements ScriptHost {
       reply.rewind(mark);
       this.undo();
       ctx.counters[COUNTER.changes] = changes;
+      if (hasAllLatches || atomicBatch.hasMetLock) return atomicBatch.waitForLocks();
       atomicBatch.releaseLatches();
       this.remember(called.name);
       this.counters[COUNTER.scriptsTakenBack]++;
@@ -397,7 +402,7 @@ export class Scripts implements ScriptHost {
     return true;
   }
 
-  /** False: the command needs a shard whose latch is busy. */
+  /** False: the command needs a shard whose latch is busy, or a locked key. */
   private runData(command: Command, args: Args, reply: ReplyWriter): boolean {
     const { executor, atomicBatch } = this;
     const { ctx } = executor;
@@ -411,6 +416,7 @@ export class Scripts implements ScriptHost {
       outcome = atomicBatch.runNested(command, args, reply, session.db, session.noTouch);
       if (outcome !== DONE) throw new Error(`${command.fullName} needs another shard on its second run`);
     }
+    if (atomicBatch.hasMetLock && this.undoable) return false;
     // the script reads the reply now
     if (executor.large.active) executor.large.finish(reply);
     return true;

@@ -98,7 +98,7 @@ export class ShardRouter {
   private routeMany(command: Command, args: Args, db: number): number {
     if (command.reach === REACH.all) return this.holdAll();
     if (command.reach === REACH.chosen) {
-      const shard = command.spec.shardChoice!(args, this.ctx.spaces, db);
+      const shard = command.spec.shardChoice!(args, this.ctx.spaces, db, this.shardOfSlot);
       if (shard === SHARD_CHOICE.all) return this.holdAllWithKeys(command, args, db);
       if (shard !== SHARD_CHOICE.keys) return this.hold(shard);
     }

@@ -144,6 +144,7 @@ export class Transactions {
     modes?.begin(session, exec, null);
     const outcome = (modes ?? atomicBatch).latchCollected(reply, transaction.writes, waits, priority);
     if (outcome !== DONE) return outcome;
+    if (atomicBatch.hasLocks && executor.locks.stopTransaction(transaction)) return atomicBatch.waitForLocks();
     const mark = reply.pos;
     const broken = watches.broken(session, executor.ctx.nowMs);
     // the null reply shows that a watched key has changed

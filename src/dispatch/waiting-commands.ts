@@ -11,6 +11,7 @@ import type { SlowLogClient } from '../admin/slow-log.ts';
 import type { Command } from '../command-api/command.ts';
 import type { PrivateBlocks } from '../command-api/large-values.ts';
 import type { ServerContext, Session } from '../command-api/session.ts';
+import type { PayloadBuild } from '../keyspace/payload-build.ts';
 import type { Forward } from '../messages/ring-messages.ts';
 import type { ReadTracking } from '../pubsub/read-tracking.ts';
 import type { Args } from '../resp/args.ts';
@@ -22,6 +23,7 @@ import type { Evictor } from './evictor.ts';
 import { BUSY, DONE, type Executor, GATE } from './executor.ts';
 import type { ForwardedCommands } from './forwarded-commands.ts';
 import { type GateFacts, isPaused, refuseByFlags, refuseByState } from './gate.ts';
+import { beginBuild, continueBuild, dropBuild, hasLongPayload } from './long-payloads.ts';
 import { usesKeys } from './modes/session-modes.ts';
 import type { ReadyKeys } from './ready-keys.ts';
 import { HERE, type RegionGate } from './region-gate.ts';
@@ -63,6 +65,8 @@ interface WaitingCommand {
   throttled: boolean;
   /** Long values that are copied already. */
   privates: PrivateBlocks | null;
+  /** The value of a long payload, as far as it is built. */
+  build: PayloadBuild | null;
 }
 
 export interface WaitingCommandsParts {
@@ -119,6 +123,7 @@ export class WaitingCommands {
       attempts: 0,
       throttled: false,
       privates: this.parts.executor.ctx.large.leave(),
+      build: null,
     });
     // the first retry registers this thread at the latches
     this.parts.transport.pollAgain();
@@ -139,6 +144,7 @@ export class WaitingCommands {
       attempts: 0,
       throttled: false,
       privates: null,
+      build: null,
     });
   }
 
@@ -199,11 +205,18 @@ export class WaitingCommands {
       return false;
     }
     this.leavePriority(item);
+    this.endBuild(item);
     this.answer(item, start);
     return true;
   }
 
+  private endBuild({ build }: WaitingCommand): void {
+    const { cleanup, latches } = this.parts.server;
+    if (build?.hasStructure) cleanup.addInUnit(dropBuild(build, latches[build.ks.shard]));
+  }
+
   private abandon(item: WaitingCommand): void {
+    this.endBuild(item);
     this.parts.executor.ctx.large.dropPrivates();
     this.setThrottled(item, false);
     this.leavePriority(item);
@@ -292,11 +305,24 @@ export class WaitingCommands {
     if (item.session?.hasMode && usesKeys(command))
       return this.parts.transactions.modes.run(item.session, command, args, reply, true, priority);
     const shard = executor.router.route(command, args, db);
+    if (shard >= 0 && hasLongPayload(command, args)) return this.runWithBuild(item, priority);
     if (shard >= SEVERAL_SHARDS) return executor.executeWaiting(command, args, reply, db, item.noTouch, priority);
     // a split may have come while the command waited
     if (this.parts.regionGate !== null) return ELSEWHERE;
     reply.error(routeError(shard));
     return DONE;
+  }
+
+  private runWithBuild(item: WaitingCommand, priority: boolean): number {
+    const { executor, reply } = this.parts;
+    item.build ??= beginBuild(executor, item.command, item.args);
+    executor.ctx.build = item.build;
+    const outcome = item.build.isDone
+      ? executor.executeWaiting(item.command, item.args, reply, item.db, item.noTouch, priority)
+      : continueBuild(executor, item.build, priority);
+    executor.ctx.build = null;
+    if (outcome === GATE) item.attempts = 0;
+    return outcome;
   }
 
   private setThrottled(item: WaitingCommand, throttled: boolean): void {
@@ -319,6 +345,7 @@ export class WaitingCommands {
     const { sizeLogs, hotKeys } = server;
     const bytes = this.parts.reply.pos - start;
     if (session !== null && session.blocked !== null) return session.peer?.waits();
+    if (session?.isMovingKeys) return;
     if (hotKeys.isActive) hotKeys.end(command, args, bytes);
     if (session === null) return forwarded.sendReply(sender, request, start);
     sizeLogs.noteReply(command, args, bytes, session);

@@ -134,6 +134,8 @@ export interface JournalMemory {
   lanes: number;
   /** With Raft: the journals have no files. The Raft thread has the journal thread's doorbell, and takes the records into rounds. */
   feedsRounds: boolean;
+  /** How slots are divided among the journals (createSlotMap). Each new data set must name it. */
+  isStriped: boolean;
 }
 
 export interface JournalMemoryOptions {
@@ -146,6 +148,7 @@ export interface JournalMemoryOptions {
   firstShard?: number;
   lanes?: number;
   feedsRounds?: boolean;
+  isStriped?: boolean;
 }
 
 const SEGMENT_BYTES = 2 ** 30;
@@ -182,6 +185,7 @@ export function createJournalMemory(shards: number, options: JournalMemoryOption
     firstShard,
     lanes,
     feedsRounds,
+    isStriped: options.isStriped === true,
   };
   for (let shard = 0; shard < shards; shard++) {
     const words = new JournalWords(memory, shard);

@@ -24,6 +24,14 @@ export function historyKey(buf: Buffer, start: number, end: number): Buffer {
   return Buffer.from(`{${tag}}:history:${key}`, 'latin1');
 }
 
+/** The reverse of `historyKey`. Null: this is no name of a history. */
+export function keyOfHistory(name: string): string | null {
+  const match = HISTORY_NAME.exec(name);
+  if (match === null) return null;
+  const key = match[1] === '' ? name.slice(1, name.indexOf('}')) : name.slice(match[0].length);
+  return historyKey(Buffer.from(key, 'latin1'), 0, key.length).toString('latin1') === name ? key : null;
+}
+
 export function isHistoryKey(buf: Buffer, start: number, end: number): boolean {
   return buf[start] === 123 && HISTORY_NAME.test(buf.toString('latin1', start, end));
 }

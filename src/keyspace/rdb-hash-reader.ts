@@ -65,6 +65,35 @@ export function readRdbHash(
   }
 }
 
+/**
+ * As readRdbHash, for types that are written field by field. Yields after each; other hashes may be opened then. Calls `made` whenever root or
+ * encoding may have changed: the caller frees the hash if reading fails.
+ */
+export function* readHashFields(
+  ks: Keyspace,
+  rdbType: number,
+  from: RdbReader,
+  room: (bytes: number) => void,
+  made: () => void,
+): Generator<void> {
+  const { hashes } = ks.values;
+  const earliest = rdbType === RDB_TYPE.hashWithDeadlines ? from.millis() : 1;
+  const count = from.length();
+  if (count === 0) throw new EmptyValueError();
+  room(0);
+  hashes.create(count, 0, 0, 0);
+  for (let left = count; left > 0; left--) {
+    try {
+      readPairs(ks, from, 1, rdbType, earliest, room);
+    } finally {
+      made();
+    }
+    const { root, encoding } = hashes;
+    yield;
+    hashes.open(root, encoding, 0);
+  }
+}
+
 /** Fills the open hash; frees it if that fails. */
 function fill(ks: Keyspace, read: () => void): void {
   const { hashes } = ks.values;

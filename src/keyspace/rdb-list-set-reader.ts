@@ -49,6 +49,24 @@ export function readRdbList(ks: Keyspace, rdbType: number, from: RdbReader, room
   lists.settleLoaded();
 }
 
+/** As readRdbList, for RDB_TYPE.listQuicklist2. Yields after each node; other lists may be opened then. */
+export function* readListNodes(ks: Keyspace, from: RdbReader, room: Room, made: () => void): Generator<void> {
+  const { lists } = ks.values;
+  room(0);
+  const root = lists.quick.create();
+  lists.open(root, LIST_ENCODING.quick);
+  made();
+  for (let left = countOf(from); left > 0; left--) {
+    readNode(ks, from, room);
+    yield;
+    lists.open(root, LIST_ENCODING.quick);
+  }
+  if (lists.length() === 0) throw new EmptyValueError();
+  room(0);
+  lists.settleLoaded();
+  made();
+}
+
 function pushString(ks: Keyspace, from: RdbReader, room: Room): void {
   const { lists } = ks.values;
   from.string();
@@ -112,6 +130,23 @@ export function readRdbSet(
   room((sEnd - sStart) * 4);
   if (rdbType === RDB_TYPE.setIntset) readIntSet(ks, sBuf, sStart, sEnd, made);
   else readListpack(ks, sBuf, sStart, sEnd, made);
+}
+
+/** As readRdbSet, for RDB_TYPE.set. Yields after each member; other sets may be used then. */
+export function* readSetMembers(ks: Keyspace, from: RdbReader, room: Room, made: () => void): Generator<void> {
+  const { sets } = ks.values;
+  const count = countOf(from);
+  for (let i = 0; i < count; i++) {
+    from.string();
+    room((from.sEnd - from.sStart) * 2);
+    if (i === 0) sets.create(from.sBuf, from.sStart, from.sEnd, count);
+    made();
+    addMember(ks, from.sBuf, from.sStart, from.sEnd, made);
+    const { root, encoding } = sets;
+    yield;
+    sets.root = root;
+    sets.encoding = encoding;
+  }
 }
 
 function addMember(ks: Keyspace, buf: Buffer, start: number, end: number, made: () => void): void {

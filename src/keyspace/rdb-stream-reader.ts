@@ -27,18 +27,18 @@ interface Delivery {
   times: number;
 }
 
-/** Calls `made` with the root of the new stream before it reads: the caller frees it if reading fails. */
-export function readRdbStream(
+/** Calls `made` with the root of the new stream before it reads: the caller frees it if reading fails. Yields after each part. */
+export function* readRdbStream(
   ks: Keyspace,
   rdbType: number,
   from: RdbReader,
   room: Room,
   made: (root: number) => void,
-): void {
+): Generator<void> {
   room(0);
   const root = ks.values.streams.create();
   made(root);
-  new StreamRead(ks, root, rdbType, from, room).run();
+  yield* new StreamRead(ks, root, rdbType, from, room).run();
 }
 
 class StreamRead {
@@ -59,10 +59,10 @@ class StreamRead {
     this.room = room;
   }
 
-  run(): void {
+  *run(): Generator<void> {
     const { streams } = this.ks.values;
     const { from, root } = this;
-    for (let left = from.length(); left > 0; left--) this.node();
+    for (let left = from.length(); left > 0; left--) yield this.node();
     // the number of entries: ignored, as some servers wrote a wrong one
     from.length();
     this.idNumbers();
@@ -77,7 +77,7 @@ class StreamRead {
       streams.setEntriesAdded(root, BigInt.asIntN(64, from.bigLength()));
     }
     if (!streams.finishLoad(root)) throw new DamagedRdbError('the ids of a stream are out of order');
-    for (let left = from.length(); left > 0; left--) this.group();
+    for (let left = from.length(); left > 0; left--) yield* this.group();
     if (this.rdbType >= RDB_TYPE.streamListpacks4) this.producers();
   }
 
@@ -131,7 +131,7 @@ class StreamRead {
     return Buffer.from(from.sBuf.subarray(from.sStart, from.sEnd));
   }
 
-  private group(): void {
+  private *group(): Generator<void> {
     const { from, root, ks } = this;
     const { streams } = ks.values;
     const { groups } = streams;
@@ -149,8 +149,9 @@ class StreamRead {
       if (pending.has(id)) throw new DamagedRdbError('duplicate pending entry');
       // both may exceed the range of stream-pending.ts, which limits them
       pending.set(id, { deliveredMs: Math.max(from.millis(), 0), times: Number(from.bigLength()) });
+      yield;
     }
-    for (let left = from.length(); left > 0; left--) this.consumer(group, pending);
+    for (let left = from.length(); left > 0; left--) yield* this.consumer(group, pending);
     if (this.rdbType >= RDB_TYPE.streamListpacks5) this.nacked(group, pending);
     if (pending.size > 0) throw new DamagedRdbError('a pending entry has no consumer');
   }
@@ -179,7 +180,7 @@ class StreamRead {
     return entry;
   }
 
-  private consumer(group: number, pending: Map<string, Delivery>): void {
+  private *consumer(group: number, pending: Map<string, Delivery>): Generator<void> {
     const { from, ks } = this;
     const { groups } = ks.values.streams;
     const name = this.name();
@@ -192,6 +193,7 @@ class StreamRead {
       const { deliveredMs, times } = this.take(pending);
       this.room(0);
       groups.deliver(group, 0, consumer, this.id, deliveredMs, times);
+      yield;
     }
   }
 

@@ -10,8 +10,8 @@ import { ZipWalk } from '../datatypes/ziplist.ts';
 import { parseFloatStrict } from '../resp/numbers.ts';
 import { TYPE_HASH, TYPE_LIST, TYPE_SET, TYPE_SORTED_SET, TYPE_STREAM, TYPE_STRING } from './entry.ts';
 import type { Keyspace } from './keyspace.ts';
-import { readRdbHash } from './rdb-hash-reader.ts';
-import { countOf, readRdbList, readRdbSet } from './rdb-list-set-reader.ts';
+import { readHashFields, readRdbHash } from './rdb-hash-reader.ts';
+import { countOf, readListNodes, readRdbList, readRdbSet, readSetMembers } from './rdb-list-set-reader.ts';
 import { readRdbStream } from './rdb-stream-reader.ts';
 import { RDB_TYPE } from './rdb-types.ts';
 import { refuseRdbType } from './rdb-unknown.ts';
@@ -46,12 +46,61 @@ export class RdbValueReader {
       this.readValue(rdbType, from);
       return READ.ok;
     } catch (error) {
-      if (this.root !== 0) this.ks.values.drop(this.type, this.root, this.encoding);
-      if (error instanceof NoRoomError) return READ.noRoom;
-      if (!(error instanceof DamagedRdbError)) throw error;
-      this.damage = error;
-      return error instanceof EmptyValueError ? READ.empty : READ.damaged;
+      return this.failure(error);
     }
+  }
+
+  /** As `read`, but yields after about `stepBytes` bytes. Other commands may run then, and the caller may drop what the registers name. */
+  *readInSteps(rdbType: number, from: RdbReader, stepBytes: number): Generator<void, number> {
+    this.root = 0;
+    try {
+      let stepStart = from.pos;
+      for (const _ of this.readParts(rdbType, from)) {
+        if (from.pos - stepStart < stepBytes) continue;
+        stepStart = from.pos;
+        yield;
+      }
+      return READ.ok;
+    } catch (error) {
+      return this.failure(error);
+    }
+  }
+
+  /** Yields between the parts of the types that large values have. `read` does without generators: they would slow down loading. */
+  private readParts(rdbType: number, from: RdbReader): Iterable<void> {
+    switch (rdbType) {
+      case RDB_TYPE.listQuicklist2:
+        this.type = TYPE_LIST;
+        return readListNodes(this.ks, from, this.roomFor, this.tookList);
+      case RDB_TYPE.set:
+        this.type = TYPE_SET;
+        return readSetMembers(this.ks, from, this.roomFor, this.tookSet);
+      case RDB_TYPE.sortedSet2:
+        return this.scoredMembers(from);
+      case RDB_TYPE.hash:
+      case RDB_TYPE.hashWithDeadlines:
+      case RDB_TYPE.hashOfValkey:
+        this.type = TYPE_HASH;
+        return readHashFields(this.ks, rdbType, from, this.roomFor, this.tookHash);
+      case RDB_TYPE.streamListpacks:
+      case RDB_TYPE.streamListpacks2:
+      case RDB_TYPE.streamListpacks3:
+      case RDB_TYPE.streamListpacks4:
+      case RDB_TYPE.streamListpacks5:
+        this.type = TYPE_STREAM;
+        this.encoding = 0;
+        return readRdbStream(this.ks, rdbType, from, this.roomFor, this.tookStream);
+    }
+    this.readValue(rdbType, from);
+    return [];
+  }
+
+  private failure(error: unknown): number {
+    if (this.root !== 0) this.ks.values.drop(this.type, this.root, this.encoding);
+    if (error instanceof NoRoomError) return READ.noRoom;
+    if (!(error instanceof DamagedRdbError)) throw error;
+    this.damage = error;
+    return error instanceof EmptyValueError ? READ.empty : READ.damaged;
   }
 
   private readValue(rdbType: number, from: RdbReader): void {
@@ -79,9 +128,8 @@ export class RdbValueReader {
       case RDB_TYPE.streamListpacks3:
       case RDB_TYPE.streamListpacks4:
       case RDB_TYPE.streamListpacks5:
-        this.type = TYPE_STREAM;
-        this.encoding = 0;
-        return readRdbStream(this.ks, rdbType, from, this.roomFor, this.tookStream);
+        for (const _ of this.readParts(rdbType, from));
+        return;
       case RDB_TYPE.set:
       case RDB_TYPE.setIntset:
       case RDB_TYPE.setListpack:
@@ -121,12 +169,15 @@ export class RdbValueReader {
     this.encoding = this.ks.values.sets.encoding;
   };
 
+  private readonly tookHash = (): void => {
+    this.root = this.ks.values.hashes.root;
+    this.encoding = this.ks.values.hashes.encoding;
+  };
+
   private hash(rdbType: number, from: RdbReader): void {
-    const { hashes } = this.ks.values;
     this.type = TYPE_HASH;
     readRdbHash(this.ks, rdbType, from, this.keepsForm, this.roomFor);
-    this.root = hashes.root;
-    this.encoding = hashes.encoding;
+    this.tookHash();
   }
 
   // ---- sorted sets
@@ -138,6 +189,15 @@ export class RdbValueReader {
       from.heldString();
       const { sBuf, sStart, sEnd } = from;
       this.addScored(sBuf, sStart, sEnd, isBinary ? from.double() : from.doubleText());
+    }
+  }
+
+  private *scoredMembers(from: RdbReader): Generator<void> {
+    const count = countOf(from);
+    this.openSortedSet(count);
+    for (let i = 0; i < count; i++) {
+      from.heldString();
+      yield this.addScored(from.sBuf, from.sStart, from.sEnd, from.double());
     }
   }
 

@@ -47,15 +47,16 @@ export function slotOf(bytes: Uint8Array, start: number, end: number): number {
 
 /**
  * The shard of each slot, one byte per slot: contiguous ranges of equal size, as `redis-cli --cluster create` assigns them to nodes. The
- * journals of a data set are divided by this map.
+ * journals of a data set are divided by this map. `isStriped`: the slots take turns instead, so the range of a cluster node uses all shards.
  */
-export function createSlotMap(shards: number): SharedArrayBuffer {
+export function createSlotMap(shards: number, isStriped = false): SharedArrayBuffer {
   const memory = new SharedArrayBuffer(SLOTS);
   const map = new Uint8Array(memory);
-  for (let slot = 0; slot < SLOTS; slot++) map[slot] = shardOfSlot(slot, shards);
+  for (let slot = 0; slot < SLOTS; slot++) map[slot] = isStriped ? slot % shards : shardOfSlot(slot, shards);
   return memory;
 }
 
+/** For a map of ranges. Raft and `cluster-ports` have no other. */
 export function shardOfSlot(slot: number, shards: number): number {
   return Math.floor((slot * shards) / SLOTS);
 }

@@ -17,8 +17,8 @@
 import { Args } from '../resp/args.ts';
 
 export const MESSAGE = { forward: 1, reply: 2, served: 3 } as const;
-/** How the waiting ended: with a reply, or by CLIENT UNBLOCK, with a timeout or an error. */
-export const SERVED_KIND = { reply: 0, timeout: 1, error: 2 } as const;
+/** How the waiting ended: with a reply, or by CLIENT UNBLOCK, with a timeout or an error. `again`: the command must run again. */
+export const SERVED_KIND = { reply: 0, timeout: 1, error: 2, again: 3 } as const;
 
 const FORWARD_HEADER_BYTES = 24;
 const REPLY_HEADER_BYTES = 8;

@@ -136,7 +136,7 @@ export class Acceptor {
         settings,
         settingsMemory,
         workerLinks.length,
-        shards,
+        { shards, isStriped: dataDirectory.isStriped },
         this.startedMs,
         host.mostShardBytes,
         raft?.identity.group.hashKey,

@@ -22,6 +22,7 @@ import { random32 } from '../env/random.ts';
 import { createJournalMemory } from '../journal/journal-memory.ts';
 import { SLOTS } from '../keyspace/slot.ts';
 import type { ThreadStart } from '../messages/thread-messages.ts';
+import type { Sharding } from '../persistence/data-set.ts';
 import { createBusLog, createPubsubMemory } from '../pubsub/pubsub-memory.ts';
 import { newHistoryId } from '../replication/history-id.ts';
 import { createReplicationMemory } from '../replication/replication-memory.ts';
@@ -44,7 +45,7 @@ export function createProcessMemory(
   settings: SettingsStore,
   settingsMemory: SettingsMemory,
   firstWorkers: number,
-  shards: number,
+  { shards, isStriped = false }: Sharding,
   startedMs: number,
   mostShardBytes: number,
   hashKey: [number, number] = [random32() | 0, random32() | 0],
@@ -58,11 +59,12 @@ export function createProcessMemory(
     shared: createSharedMemory({
       ...{ shards, workers: firstWorkers, mostWorkers: workers, hasRaft: settings.flag('raft') },
       ...{ databases, rootCount: 2 * databases, arenaBytes, hashKey },
-      ...{ isCluster, hasSlotIndex: isCluster },
+      ...{ isCluster, isStriped },
     }),
     settings: settingsMemory,
     journal: createJournalMemory(shards, {
       lanes: Math.min(shards - 1, MAX_SYNC_LANES),
+      isStriped,
       feedsRounds: settings.flag('raft'),
     }),
     clients: createClientRecords(

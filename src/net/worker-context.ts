@@ -30,6 +30,7 @@ export function workerContext(
   const { wallMs, steadyMs } = worker.host.clock;
   const { identity, shared } = start;
   return {
+    keyMover: worker.keyMoves,
     ...waiting,
     ...identity,
     settings: worker.settings,

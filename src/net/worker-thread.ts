@@ -37,6 +37,8 @@ import { InputBuffers } from './input-buffers.ts';
 import { LatencyMonitor } from './latency-monitor.ts';
 import { ReplicaFeeds } from './master/replica-feeds.ts';
 import { handleMessage } from './message-handlers.ts';
+import { KeyMoves } from './migrate/key-moves.ts';
+import { ShardSteps } from './migrate/shard-steps.ts';
 import { Outbox } from './outbox.ts';
 import { runPeriodically } from './periodic-tasks.ts';
 import { RingEnds } from './pool/worker-rings.ts';
@@ -104,6 +106,8 @@ export class WorkerThread implements ConnectionThread {
   /** Only worker 0 has one. */
   readonly masterLink: MasterLink | null;
   readonly loader;
+  readonly shardSteps = new ShardSteps(this);
+  readonly keyMoves: KeyMoves;
   /** Null: Raft is off. */
   relay: CommandRelay | null = null;
   /** Only worker 0 has one, with Raft. */
@@ -146,6 +150,7 @@ export class WorkerThread implements ConnectionThread {
       () => new CompiledEngine({ ...engineParts, host: this.dispatcher.scripts }),
     );
     this.pushes = this.makePushHub();
+    this.keyMoves = new KeyMoves(this);
     this.parts = {
       ...{ commands, shared, access, journals: durability.journals, counters: this.counters },
       ...{
@@ -353,6 +358,7 @@ export class WorkerThread implements ConnectionThread {
     this.blocked.checkJournals();
     this.server.feedReaders.continue();
     this.cleanup.work();
+    this.shardSteps.continue();
     const more = this.dispatcher.poll();
     const undelivered = this.pushes.deliver();
     // a redirected invalidation is a new record in the event log

@@ -40,8 +40,14 @@ export interface Place {
   prefix: string;
 }
 
-export interface DataSet {
+/** How keys are divided among the journals. */
+export interface Sharding {
   shards: number;
+  /** See createSlotMap. */
+  isStriped?: boolean;
+}
+
+export interface DataSet extends Sharding {
   /** 32 random hexadecimal digits. */
   id: string;
 }
@@ -50,6 +56,8 @@ export interface DataSet {
 export class DataSetError extends Error {}
 
 export const TOP_MANIFEST = 'skein.manifest';
+/** The format of a manifest with a striped map. Versions that know only ranges refuse it. */
+const STRIPED_FORMAT = 2;
 /** Folder names of replaced data sets: one to keep, and one to remove. */
 const ASIDE = 'skein-old-';
 const GOING = 'skein-gone-';
@@ -62,8 +70,8 @@ export function shardFolderName(shard: number): string {
   return `shard-${shard}`;
 }
 
-export function formatTopManifest({ shards, id }: DataSet): Buffer {
-  const text = `skein-data ${FORMAT_VERSION}\nshards ${shards}\nid ${id}\n`;
+export function formatTopManifest({ shards, isStriped, id }: DataSet): Buffer {
+  const text = `skein-data ${isStriped ? STRIPED_FORMAT : FORMAT_VERSION}\nshards ${shards}\nid ${id}\n`;
   return Buffer.from(`${text}crc32 ${crc32(text).toString(16).padStart(8, '0')}\n`, 'latin1');
 }
 
@@ -74,6 +82,7 @@ export function parseTopManifest(path: string, content: Buffer): DataSet {
   if (match === null) throw new DamageError(path, 0, 'it is not a manifest of a data set');
   if (crc32(match[1]).toString(16).padStart(8, '0') !== match[5])
     throw new DamageError(path, 0, 'its checksum is wrong');
+  if (Number(match[2]) === STRIPED_FORMAT) return { shards: Number(match[3]), isStriped: true, id: match[4] };
   if (Number(match[2]) !== FORMAT_VERSION)
     throw new DataSetError(`${path}: format ${match[2]} is not known to this version`);
   return { shards: Number(match[3]), id: match[4] };
@@ -90,9 +99,9 @@ export function readDataSet(place: Place): DataSet | null {
 export type StateSource = (shard: number, writer: BaseWriter) => void;
 
 /** Creates an empty data set. Throws DataSetError if there are folders of another. */
-export function createDataSet(place: Place, shards: number): DataSet {
+export function createDataSet(place: Place, shards: number, isStriped = false): DataSet {
   refuseShards(place);
-  return replaceDataSet(place, shards, null);
+  return replaceDataSet(place, { shards, isStriped }, null);
 }
 
 /**
@@ -101,14 +110,15 @@ export function createDataSet(place: Place, shards: number): DataSet {
  */
 export function replaceDataSet(
   place: Place,
-  shards: number,
+  sharding: Sharding,
   source: StateSource | null,
   starts: readonly number[] = [],
 ): DataSet {
+  const { shards } = sharding;
   try {
     beginMaking(place, shards);
     const bases = source === null ? [] : writeBases(place, shards, source);
-    return finishReplacing(place, shards, bases, starts);
+    return finishReplacing(place, sharding, bases, starts);
   } catch (error) {
     dropUnfinished(place);
     throw error;
@@ -118,11 +128,11 @@ export function replaceDataSet(
 /** Like finishMaking, and removes the previous data set. */
 export function finishReplacing(
   place: Place,
-  shards: number,
+  sharding: Sharding,
   bases: readonly ManifestFile[],
   starts: readonly number[],
 ): DataSet {
-  const { dataSet } = finishMaking(place, shards, bases, starts, GOING);
+  const { dataSet } = finishMaking(place, sharding, bases, starts, GOING);
   sweepReplaced(place);
   return dataSet;
 }
@@ -175,7 +185,7 @@ export function beginMaking({ files, folder }: Place, shards: number): string[] 
  */
 export function finishMaking(
   place: Place,
-  shards: number,
+  { shards, isStriped }: Sharding,
   bases: readonly ManifestFile[],
   starts: readonly number[] = [],
   asideName = ASIDE,
@@ -192,7 +202,7 @@ export function finishMaking(
   }
   const known = describeRedisFiles(place);
   if (known.length > 0) replaceFile(files, making, TAKEN_OVER, known);
-  const dataSet = { shards, id: randomHex(16) };
+  const dataSet = { shards, ...(isStriped && { isStriped }), id: randomHex(16) };
   replaceFile(files, making, TOP_MANIFEST, formatTopManifest(dataSet));
   return { dataSet, aside: takePlace(place, asideName) };
 }

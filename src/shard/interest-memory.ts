@@ -3,8 +3,8 @@ import { type ArenaMemory, createArenaMemory } from '../../native-free-shm/arena
 
 /** Address space per shard; committed as it is used. */
 const INTEREST_ARENA_BYTES = 64 << 20;
-/** Root words after those of the databases: numbers of watches, of waiters, of keys with waiters, of keys with `group` waiters, of watched keys. */
-const COUNTS = 5;
+/** Root words after those of the databases: numbers of watches, of waiters, of keys with waiters, of keys with `group` waiters, of watched keys, of locks. */
+const COUNTS = 6;
 
 export interface InterestMemory {
   roots: SharedArrayBuffer;

@@ -4,15 +4,15 @@
  * waiter-queues.ts has the queues of blocked clients.
  *
  *   roots (Int32)   [table root per database | numbers of: watches | waiters | keys with waiters | keys with `group` waiters |
- *                   watched keys]
- *   entry           word 0 hash | 1 key bytes | 2 database | 3 first watch | 4 first waiter | 5 last waiter | 6 free
+ *                   watched keys | locks]
+ *   entry           word 0 hash | 1 key bytes | 2 database | 3 first watch | 4 first waiter | 5 last waiter | 6 locks
  *                   7 bit 0: served at the end of this operation, above: number of `group` waiters | key
  *   watch           word 0 entry | 1 next | 2 previous | 3 place of the client's watch word | 4 its ticket | 5 the key was expired
  *
  * A client's watch word holds an even *ticket* until a watched key changes, then the ticket plus one. To end its watches the client takes
  * a new ticket: watches with the old one have no effect, and are removed when the latch is free.
  *
- * Invariant 1: an entry exists exactly while its key has a watch or a waiter.
+ * Invariant 1: an entry exists exactly while its key has a watch, a waiter or a lock.
  * Invariant 2: INTEREST.watches and INTEREST.waiters are set in SHARD.interest exactly while the shard has a watch or a waiter.
  * Invariant 3: a watch word goes from ticket to ticket + 1 by compare-exchange under the latch of the changed shard, and to a new ticket
  *              only by its client's own thread. A thread with the latches of all keys that a client watches sees every mark.
@@ -36,6 +36,7 @@ const FIRST_WATCH = 3;
 /** For waiter-queues.ts, as is ENTRY_STATE. */
 export const FIRST_WAITER = 4;
 export const LAST_WAITER = 5;
+const LOCKS = 6;
 export const ENTRY_STATE = 7;
 
 const ENTRY = 0;
@@ -55,6 +56,7 @@ export class InterestTable {
   private readonly watchWords: Int32Array;
   private readonly watchesRoot: number;
   private readonly watchedKeysRoot: number;
+  private readonly locksRoot: number;
   readonly found: number[] = [];
 
   /** `ks`: the keyspace of the same shard; `header`: its Int32 words; `watchWords`: the watch words of all clients. */
@@ -67,6 +69,7 @@ export class InterestTable {
     this.watchWords = watchWords;
     this.watchesRoot = ks.databases;
     this.watchedKeysRoot = ks.databases + 4;
+    this.locksRoot = ks.databases + 5;
   }
 
   word(h: number, word: number): number {
@@ -104,8 +107,9 @@ export class InterestTable {
     return h;
   }
 
-  /** Removes an entry without watches and waiters. */
+  /** Removes an entry without watches, waiters and locks. */
   closeIfIdle(h: number): void {
+    if (this.word(h, LOCKS) !== 0) return;
     if (this.word(h, FIRST_WATCH) !== 0 || this.word(h, FIRST_WAITER) !== 0 || this.word(h, ENTRY_STATE) !== 0) return;
     this.table.remove(this.roots[this.word(h, DB)], this.word(h, 0), h);
     this.arena.release(h);
@@ -122,6 +126,29 @@ export class InterestTable {
     if (key === 0) return false;
     const deadline = this.ks.deadlineOf(key);
     return deadline >= 0 && deadline <= nowMs;
+  }
+
+  // ---- locks of MIGRATE. They are entries of database 0 and apply to all, so SELECT, MOVE and COPY need no special case.
+
+  /** Returns the lock; 0: no room. */
+  lock(key: Buffer): number {
+    const h = this.open(0, this.ks.hasher.hash(key, 0, key.length), key, 0, key.length);
+    if (h === 0) return 0;
+    this.setWord(h, LOCKS, this.word(h, LOCKS) + 1);
+    this.roots[this.locksRoot]++;
+    this.header[SHARD.interest] |= INTEREST.locks;
+    return h;
+  }
+
+  unlock(lock: number): void {
+    this.setWord(lock, LOCKS, this.word(lock, LOCKS) - 1);
+    this.closeIfIdle(lock);
+    if (--this.roots[this.locksRoot] === 0) this.header[SHARD.interest] &= ~INTEREST.locks;
+  }
+
+  isLocked(buf: Buffer, start: number, end: number): boolean {
+    const h = this.find(0, this.ks.hasher.hash(buf, start, end), buf, start, end);
+    return h !== 0 && this.word(h, LOCKS) !== 0;
   }
 
   // ---- watches

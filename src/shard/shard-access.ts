@@ -73,7 +73,16 @@ export class ShardAccess {
     const hasher = new HalfSipHash(shared.hashKey[0], shared.hashKey[1]);
     this.spaces = shared.shards.map(
       (shard, i) =>
-        new Keyspace(i, new Arena(shard.arena), shard.roots, shared.databases, hasher, this.limits, this.usage, shared.hasSlotIndex),
+        new Keyspace(
+          i,
+          new Arena(shard.arena),
+          shard.roots,
+          shared.databases,
+          hasher,
+          this.limits,
+          this.usage,
+          shared.slotTable !== null,
+        ),
     );
     this.shardOfSlot = new Uint8Array(shared.slots);
     this.owners = new ShardOwners(shared.owners);

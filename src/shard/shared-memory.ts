@@ -156,10 +156,11 @@ export const READ_GATE_BITS = STATE.loading | STATE.pausedAll | STATE.stale | ST
 
 /**
  * Bits of SHARD.interest: a client waits for, watches or tracks a key of this shard. `settling`: a blocked client must be served that needs
- * another shard, whose latch was busy; until then only the operation that serves it runs here (rule "serve before release").
+ * another shard, whose latch was busy; until then only the operation that serves it runs here (rule "serve before release"). `locks`: MIGRATE
+ * has locked a key (rule "a moving key does not change").
  */
-export const INTEREST = { waiters: 1, watches: 2, tracking: 4, settling: 32 } as const;
-/** Bits of PROCESS.notify, above those of INTEREST: an operation reads both as one number. `localWrites`: a writable replica. */
+export const INTEREST = { waiters: 1, watches: 2, tracking: 4, settling: 32, locks: 256 } as const;
+/** Bits of PROCESS.notify, apart from those of INTEREST: an operation reads both as one number. `localWrites`: a writable replica. */
 export const NOTIFY = { keyspaceEvents: 8, monitors: 16, stream: 64, localWrites: 128 } as const;
 
 /** Int32 words of a shard header. */
@@ -207,8 +208,6 @@ export interface SharedMemory {
   databases: number;
   /** The shard of each hash slot, one byte per slot. */
   slots: SharedArrayBuffer;
-  /** The keyspaces know the keys of each hash slot (slot-index.ts). */
-  hasSlotIndex: boolean;
   /** The owner of each shard (shard-owners.ts). */
   owners: SharedArrayBuffer;
   /** Versions of keys (shard-versions.ts). */
@@ -238,7 +237,8 @@ export interface SharedMemoryOptions {
   databases: number;
   /** Databases that exist, hidden ones included (keyspace.ts); without it as many as clients can select. */
   rootCount?: number;
-  hasSlotIndex?: boolean;
+  /** See createSlotMap. */
+  isStriped?: boolean;
   /** Address space of one shard's arena in bytes. */
   arenaBytes: number;
   hasRaft?: boolean;
@@ -252,7 +252,7 @@ export function createSharedMemory(options: SharedMemoryOptions): SharedMemory {
   for (let i = 0; i < options.shards; i++) {
     shards.push({
       header: new SharedArrayBuffer(SHARD_INT_WORDS * 4 + (SHARD_F64.firstLifetime + options.databases) * 8),
-      roots: new SharedArrayBuffer(rootsBytes(options.rootCount ?? options.databases, options.hasSlotIndex)),
+      roots: new SharedArrayBuffer(rootsBytes(options.rootCount ?? options.databases, options.isCluster)),
       arena: createArenaMemory(options.arenaBytes),
       interest: createInterestMemory(options.databases),
       snapshot: createCopyOnWriteMemory(Math.ceil(options.arenaBytes / 2)),
@@ -267,8 +267,7 @@ export function createSharedMemory(options: SharedMemoryOptions): SharedMemory {
     mostWorkers: options.mostWorkers ?? options.workers,
     databases: options.databases,
     versions: createVersionMemory(options.shards),
-    hasSlotIndex: options.hasSlotIndex === true,
-    slots: createSlotMap(options.shards),
+    slots: createSlotMap(options.shards, options.isStriped),
     owners: createShardOwners(options.shards, options.workers),
     raft: options.hasRaft ? createRaftMemory(options.shards) : null,
     slotTable: options.isCluster

@@ -36,14 +36,13 @@ sed -i '/^proc assert_encoding/,/^}/ s/^    assert_match .*/    if {$val eq {lis
   "$copy/tests/support/test.tcl"
 grep -q 'eq {listpack}' "$copy/tests/support/test.tcl" || { echo "the suite's assert_encoding is not what it was" >&2; exit 2; }
 # Users: the words of 7.2, which has `sanitize-payload` in each description and keeps rules that have no effect. As in Redis 8, ACL LOAD
-# closes only the connections of users that are gone. There is no MIGRATE.
+# closes only the connections of users that are gone.
 sed -i -e 's/\*NOPERM\*channels\*/*NOPERM*channel*/; s/\*NOPERM\*keys\*/*NOPERM*key*/' \
   -e 's/"This user has no permissions to \(.*\)" *\[r ACL DRYRUN \([a-z-]*\) /"User \2 has no permissions to \1" [r ACL DRYRUN \2 /' \
   -e 's/{user hpuser on nopass resetchannels/{user hpuser on nopass sanitize-payload resetchannels/' \
-  -e '/DRYRUN command-test MIGRATE/d' -e '/^        catch {r ACL LIST} e$/{N;d}' \
+  -e '/^        catch {r ACL LIST} e$/{N;d}' \
   -e '/setuser bob +@all +client|id/,/assert_equal {+@all} / s/assert_equal {+@all} /assert_equal {+@all +client|id} /' \
   "$copy"/tests/unit/acl*.tcl
-sed -i '/r migrate /d; /"key"\*"9"\*"5000"/d' "$copy/tests/unit/introspection.tcl"
 # Damaged payloads: what a server answers and that it lives on is asked for, the words of Redis's own log and its assertions are not.
 sed -i '/verify_log_message\|"ASSERTION FAILED"\|"listpack with dup elements"/d' "$copy/tests/integration/corrupt-dump.tcl"
 

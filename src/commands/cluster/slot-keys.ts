@@ -1,10 +1,10 @@
-/** CLUSTER KEYSLOT, COUNTKEYSINSLOT and GETKEYSINSLOT. There is no index by slot: the last two read the keys of the slot's shard. */
+/** CLUSTER KEYSLOT, COUNTKEYSINSLOT and GETKEYSINSLOT. Only cluster mode has an index by slot: without it the last two read the keys of the slot's shard. */
 
 import type { CommandContext } from '../../command-api/command-context.ts';
 import { ERR } from '../../command-api/errors.ts';
 import type { Session } from '../../command-api/session.ts';
 import type { Keyspace } from '../../keyspace/keyspace.ts';
-import { SLOTS, shardOfSlot, slotOf } from '../../keyspace/slot.ts';
+import { SLOTS, slotOf } from '../../keyspace/slot.ts';
 import type { Args } from '../../resp/args.ts';
 import { parseLong } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
@@ -18,9 +18,14 @@ export function keySlot(_session: Session, args: Args, reply: ReplyWriter): void
   reply.integer(slotOf(args.buf, args.starts[2], args.ends[2]));
 }
 
-export function shardOfSlotArgument(args: Args, spaces: readonly Keyspace[]): number {
+export function shardOfSlotArgument(
+  args: Args,
+  _spaces: readonly Keyspace[],
+  _db: number,
+  shardOfSlot: Uint8Array,
+): number {
   const slot = numberAt(args, 2);
-  return isSlot(slot) ? shardOfSlot(slot, spaces.length) : 0;
+  return isSlot(slot) ? shardOfSlot[slot] : 0;
 }
 
 /** Like a node of Redis, a node that never had the slot finds none. */
@@ -40,7 +45,8 @@ export function countKeysInSlot(ctx: CommandContext, args: Args, reply: ReplyWri
   const slot = numberAt(args, 2);
   if (Number.isNaN(slot)) return reply.error(ERR.NOT_INTEGER);
   if (!isSlot(slot)) return reply.error('ERR Invalid slot');
-  reply.integer(entriesIn(ctx, slot).length);
+  const { slots } = ctx.spaceOf(ctx.shardOfSlot[slot]);
+  reply.integer(slots?.count(ctx.db, slot) ?? entriesIn(ctx, slot).length);
 }
 
 export function getKeysInSlot(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
@@ -49,7 +55,9 @@ export function getKeysInSlot(ctx: CommandContext, args: Args, reply: ReplyWrite
   const count = numberAt(args, 3);
   if (Number.isNaN(slot) || Number.isNaN(count)) return reply.error(ERR.NOT_INTEGER);
   if (!isSlot(slot) || count < 0) return reply.error('ERR Invalid slot or number of keys');
-  const entries = entriesIn(ctx, slot).slice(0, count);
+  const ks = ctx.spaceOf(ctx.shardOfSlot[slot]);
+  // as in Redis, expired keys are listed: SETSLOT needs an empty slot, and MIGRATE removes them
+  const entries = ks.slots?.entries(ctx.db, slot, count, ctx.random32()) ?? entriesIn(ctx, slot).slice(0, count);
   reply.array(entries.length);
-  for (const h of entries) replyKey(reply, ctx.spaceOf(ctx.shardOfSlot[slot]), h);
+  for (const h of entries) replyKey(reply, ks, h);
 }

@@ -1,4 +1,4 @@
-/** CLUSTER SLOT-STATS. Time and traffic are estimates from samples (src/dispatch/load-samples.ts). Keys are counted when the command runs. */
+/** CLUSTER SLOT-STATS. Time and traffic are estimates from samples (src/dispatch/load-samples.ts). Outside cluster mode, keys are counted when the command runs. */
 
 import { type CleanupSteps, latchFor } from '../../../native-free-shm/deferred-cleanup.ts';
 import { SLOT_METRICS } from '../../admin/slot-loads.ts';
@@ -45,6 +45,10 @@ export function slotStats(ctx: CommandContext, args: Args, reply: ReplyWriter): 
       metric === 0 ? keys[slot] : session.server.slotLoads.sum(slot, metric - 1);
     writeStats(to, query, metrics, slots, figure);
   };
+  if (ctx.ks.slots !== null) {
+    for (const slot of slots) keys[slot] = ctx.spaceOf(ctx.shardOfSlot[slot]).slots!.count(ctx.db, slot);
+    return answer(reply);
+  }
   if (session.isExecuting || spaces.reduce((sum, ks) => sum + ks.count(ctx.db), 0) <= KEYS_AT_ONCE) {
     forEachEntry(spaces, ctx.db, (ks, h) => countKey(keys, ks, h));
     return answer(reply);

@@ -91,13 +91,14 @@ export function restore(ctx: CommandContext, args: Args, reply: ReplyWriter): vo
   const start = args.starts[3];
   const end = args.ends[3];
   if (!hasPayloadForm(args.buf, start, end)) return reply.error(BAD_PAYLOAD);
-  const isWhole = isWholePayload(args.buf, start, end);
+  const isWhole = ctx.build?.isWhole ?? isWholePayload(args.buf, start, end);
   if (!isWhole && !ctx.skipsChecksums) return reply.error(BAD_PAYLOAD);
   const ks = ctx.space(1);
   if (!ks.reserve((end - start) * 2)) return reply.error(ERR.OOM);
-  const reader = new RdbReader(args.buf, start + 1, end - PAYLOAD_TAIL_BYTES);
-  const value = new RdbValueReader(ks);
-  const outcome = value.read(payloadType(args.buf, start, end), reader);
+  const build = isWhole ? ctx.build : null;
+  const reader = build?.reader ?? new RdbReader(args.buf, start + 1, end - PAYLOAD_TAIL_BYTES);
+  const value = build?.value ?? new RdbValueReader(ks);
+  const outcome = build?.take() ?? value.read(payloadType(args.buf, start, end), reader);
   if (outcome === READ.noRoom) return reply.error(ERR.OOM);
   if (outcome !== READ.ok || reader.pos !== reader.end) {
     if (outcome === READ.ok && value.root !== 0) ks.values.drop(value.type, value.root, value.encoding);

@@ -41,7 +41,7 @@ function addKey(ctx: CommandContext, shard: number, key: Buffer, value: Buffer):
   const hash = ks.hasher.hash(key, 0, key.length);
   if (ks.find(db, hash, key, 0, key.length) !== 0) return true;
   const bytes = key.length + value.length + EXTRA_BYTES;
-  if (!ks.reserve(bytes) || !ctx.records.hasRoom(shard, bytes, false)) return false;
+  if (!ks.reserve(bytes + (ks.slots?.growthBytes(1) ?? 0)) || !ctx.records.hasRoom(shard, bytes, false)) return false;
   ks.setString(db, hash, key, 0, key.length, value, 0, value.length, NO_DEADLINE, 0);
   const effect = ctx.effectIn(ks, db, 3);
   effect.argText('SET');

@@ -41,7 +41,7 @@ export class OnceRecord {
   private readonly session: Session;
   private readonly number: number;
   private readonly db: number;
-  private readonly key: Buffer;
+  readonly key: Buffer;
   private readonly hash: number;
   private readonly digest: string;
   /** Of the record that this request replaces. */

@@ -115,9 +115,17 @@ export class SessionModes {
     }
     this.pasts.trimCopies();
     const outcome = atomicBatch.latchCollected(reply, writes || once !== null, waits, priority);
+    if (outcome === DONE && atomicBatch.hasLocks && this.needsLockedKey()) return atomicBatch.waitForLocks();
     if (outcome !== DONE || snapshot === null || this.prepare(snapshot)) return outcome;
     atomicBatch.releaseLatches();
     return BUSY;
+  }
+
+  /** EXEC and scripts check their own keys. */
+  private needsLockedKey(): boolean {
+    const { once, args, executor } = this;
+    if (once !== null && executor.locks.isLocked(once.key, 0, once.key.length)) return true;
+    return args !== null && executor.locks.stopCommand(this.command, args);
   }
 
   private prepare(snapshot: ClientSnapshot): boolean {

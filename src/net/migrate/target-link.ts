@@ -1,15 +1,17 @@
-/** A connection to the client port of a server that gets keys. It carries commands whose replies are one line. */
+/** A connection to the client port of a server that gets keys. It carries commands whose replies are one line, or an array of one such reply. */
 import net from 'node:net';
 import type { SettingsStore } from '../../admin/settings-store.ts';
 import type { Host, Timer } from '../../env/host.ts';
 import { tlsLibrary } from '../tls-library.ts';
 import { readClientMaterial } from '../tls-material.ts';
 
-/** Texts are latin1. */
-export type Words = readonly (string | number | Buffer)[];
+/** Texts are latin1. An array is one argument in pieces. */
+export type Words = readonly (string | number | Buffer | Buffer[])[];
 
 /** One write encrypts no more, and the timeout starts again after each. */
 const WRITE_BYTES = 256 * 1024;
+/** Shorter buffers are copied, and share a write. */
+const SHORT_BYTES = 16 * 1024;
 const MAX_LINE_BYTES = 64 * 1024;
 const MAX_TIMER_MS = 2 ** 31 - 1;
 const KEEP_ALIVE_MS = 5000;
@@ -37,6 +39,8 @@ export class TargetLink {
   timeoutMs: number;
   /** Why the link has ended; null: it is open. */
   error: TargetError | null = null;
+  /** If set, the next timeout calls it instead, and the link waits once more. */
+  onSilence: (() => void) | null = null;
   private readonly host: Host;
   private socket: net.Socket | null = null;
   private timer: Timer | null = null;
@@ -58,7 +62,10 @@ export class TargetLink {
     }, undefined);
     try {
       // as for replicas, the authority counts, not the name in the certificate
-      const tls = settings.flag('tls-cluster') && { ...readClientMaterial(settings), checkServerIdentity: () => undefined };
+      const tls = settings.flag('tls-cluster') && {
+        ...readClientMaterial(settings),
+        checkServerIdentity: () => undefined,
+      };
       this.socket = tls ? tlsLibrary().connect({ ...address, ...tls }, onConnect) : net.connect(address, onConnect);
     } catch (error) {
       this.fail((error as Error).message);
@@ -98,7 +105,9 @@ export class TargetLink {
     const onWritten = (error?: Error | null): void => {
       if (error) return this.fail(error.message);
       this.restartTimer();
-      this.writeNext();
+      // the system may take all writes at once, and the event loop would not run between them
+      if (this.unsent.length > 0) this.host.soon(() => this.writeNext());
+      else this.isWriting = false;
     };
     this.socket!.write(piece, this.host.guard(onWritten, undefined));
   }
@@ -107,8 +116,10 @@ export class TargetLink {
     const lines = (this.partialLine + bytes.toString('latin1')).split('\r\n');
     this.partialLine = lines.pop()!;
     for (const line of lines) {
+      if (line === '*1') continue;
       const request = this.requests[0];
-      if (request === undefined || !/^[-+:]/.test(line)) return this.fail('the target has sent an unexpected reply');
+      if (request === undefined || !/^([-+:]|\*-1$)/.test(line))
+        return this.fail('the target has sent an unexpected reply');
       if (request.lines.push(line) === request.count) this.requests.shift()!.resolve(request.lines);
     }
     if (this.partialLine.length > MAX_LINE_BYTES) this.fail('the reply of the target is too long');
@@ -120,14 +131,25 @@ export class TargetLink {
     this.timer = null;
     if (this.requests.length === 0) return;
     // if this thread was busy, the reply may be in the socket: it is read before `soon`
-    const expire = (): void => this.host.soon(() => this.timer === timer && this.fail('timeout', true));
+    const expire = (): void => this.host.soon(() => this.timer === timer && this.timeOut());
     const timer: Timer = this.host.after(Math.min(this.timeoutMs, MAX_TIMER_MS), expire);
     this.timer = timer;
   }
 
+  private timeOut(): void {
+    const { onSilence } = this;
+    if (onSilence === null || this.error !== null) return this.fail('timeout', true);
+    this.onSilence = null;
+    onSilence();
+    this.restartTimer();
+  }
+
+  get phase(): TargetError['phase'] {
+    return !this.isConnected ? 'connecting' : this.isWriting ? 'writing' : 'reading';
+  }
+
   private fail(message: string, isTimeout = false): void {
-    const phase = !this.isConnected ? 'connecting' : this.isWriting ? 'writing' : 'reading';
-    this.error ??= new TargetError(message, phase, isTimeout);
+    this.error ??= new TargetError(message, this.phase, isTimeout);
     this.timer?.close();
     this.socket?.destroy();
     this.unsent.length = 0;
@@ -140,16 +162,19 @@ function* piecesOf(commands: readonly Words[]): Generator<Buffer> {
   let text = '';
   for (const words of commands) {
     text += `*${words.length}\r\n`;
-    for (const given of words) {
-      const word = typeof given === 'number' ? String(given) : given;
-      text += `$${word.length}\r\n`;
-      if (typeof word === 'string' || text.length + word.length < WRITE_BYTES) {
-        text += `${typeof word === 'string' ? word : word.toString('latin1')}\r\n`;
-        continue;
+    for (const word of words) {
+      const parts = Array.isArray(word) ? word : [typeof word === 'number' ? String(word) : word];
+      text += `$${parts.reduce((bytes, part) => bytes + part.length, 0)}\r\n`;
+      for (const part of parts) {
+        if (typeof part === 'string' || (part.length < SHORT_BYTES && text.length < WRITE_BYTES)) {
+          text += typeof part === 'string' ? part : part.toString('latin1');
+          continue;
+        }
+        if (text !== '') yield Buffer.from(text, 'latin1');
+        text = '';
+        for (let at = 0; at < part.length; at += WRITE_BYTES) yield part.subarray(at, at + WRITE_BYTES);
       }
-      yield Buffer.from(text, 'latin1');
-      for (let at = 0; at < word.length; at += WRITE_BYTES) yield word.subarray(at, at + WRITE_BYTES);
-      text = '\r\n';
+      text += '\r\n';
     }
   }
   yield Buffer.from(text, 'latin1');

@@ -13,6 +13,7 @@ export function endIfIdle(worker: WorkerThread): void {
   // the next thread with this number continues these words. Statistics stay, so the sums of INFO never fall
   worker.pushes.log.want(WANT.redirects, false);
   counters[COUNTER.scriptHeapBytes] = 0;
+  counters[COUNTER.cachedLinks] = 0;
   access.heartbeats.rest(start.thread);
   worker.doorbell.close();
   control.send({ kind: 'retired', ends: true });
@@ -20,11 +21,20 @@ export function endIfIdle(worker: WorkerThread): void {
 }
 
 /** False while the thread has something that no other thread could continue. */
-function isIdle({ start, access, dispatcher, cleanup, clientRecords, localDeadlines }: WorkerThread): boolean {
+function isIdle({
+  start,
+  access,
+  dispatcher,
+  cleanup,
+  clientRecords,
+  localDeadlines,
+  keyMoves,
+}: WorkerThread): boolean {
   return (
     clientRecords.countOf(start.worker) === 0 &&
     dispatcher.isIdle &&
     cleanup.isDone &&
+    keyMoves.isIdle &&
     !access.latchPriority.requested() &&
     localDeadlines.isEmpty
   );

@@ -54,7 +54,7 @@ function placeDataSet(
   const starts = bases.map((_, shard) => new JournalWords(journal, shard).loadHead());
   const policies = wantedPolicies(settings, journal.shards);
   try {
-    const dataSet = finishReplacing(place, journal.shards, bases, starts);
+    const dataSet = finishReplacing(place, journal, bases, starts);
     const shards = recoverShards(place, dataSet, { loadTruncated: false, warn() {} });
     return shards.map((one) => startOf(one, policies[one.shard]));
   } catch (error) {

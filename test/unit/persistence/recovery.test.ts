@@ -244,7 +244,7 @@ describe('recovery of one shard', () => {
         if (syncs++ === crashAt) throw new Error('crash');
       };
       try {
-        replaceDataSet(placeIn(files), 2, source);
+        replaceDataSet(placeIn(files), { shards: 2 }, source);
         files.onSync = () => {};
         expect(crashAt).toBeGreaterThan(8);
         expect(new JournalWorld(files, 2).replayed).toEqual([['0 SET k v'], ['0 SET k v']]);
@@ -279,7 +279,7 @@ describe('recovery of one shard', () => {
       };
       let done = true;
       try {
-        replaceDataSet(placeIn(files), 2, source, [7, 8]);
+        replaceDataSet(placeIn(files), { shards: 2 }, source, [7, 8]);
       } catch (error) {
         expect((error as Error).message).toBe('crash');
         done = false;
@@ -303,7 +303,7 @@ describe('recovery of one shard', () => {
   test('a data set made from a state: bases first, then the increments; put aside, another can be made', () => {
     const files = new MemoryFiles();
     const place = placeIn(files);
-    const dataSet = replaceDataSet(place, 2, (shard, writer) => {
+    const dataSet = replaceDataSet(place, { shards: 2 }, (shard, writer) => {
       for (let i = 0; i < 3000; i++) {
         writer.journal.command(shard, 3);
         writer.journal.argText('SET');

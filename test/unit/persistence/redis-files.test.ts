@@ -125,14 +125,14 @@ describe('the manifest of Redis', () => {
 describe('a data set beside files of Redis', () => {
   test('knows which it has taken over, copied or not, and sees that they have changed', () => {
     const files = redisFolder();
-    replaceDataSet(placeIn(files), 2, SOURCE);
+    replaceDataSet(placeIn(files), { shards: 2 }, SOURCE);
     expect(knowsRedisFiles(placeIn(files.clone()))).toBe(true);
     files.setContent(INCREMENT, Buffer.concat([files.content(INCREMENT), Buffer.from(record('SET', 'a', '2'))]));
     expect(knowsRedisFiles(placeIn(files))).toBe(false);
-    replaceDataSet(placeIn(files), 2, SOURCE);
+    replaceDataSet(placeIn(files), { shards: 2 }, SOURCE);
     expect(knowsRedisFiles(placeIn(files))).toBe(true);
     const alone = new MemoryFiles();
-    replaceDataSet(placeIn(alone), 2, SOURCE);
+    replaceDataSet(placeIn(alone), { shards: 2 }, SOURCE);
     expect(knowsRedisFiles(placeIn(alone))).toBe(true);
     for (const [path, content] of contentOf(files)) alone.setContent(path, Buffer.from(content, 'latin1'));
     expect(knowsRedisFiles(placeIn(alone))).toBe(false);
@@ -153,7 +153,7 @@ describe('a data set beside files of Redis', () => {
         };
         let done = true;
         try {
-          replaceDataSet(placeIn(files), 2, SOURCE);
+          replaceDataSet(placeIn(files), { shards: 2 }, SOURCE);
         } catch (error) {
           expect((error as Error).message).toBe('crash');
           done = false;
@@ -178,7 +178,7 @@ describe('a data set beside files of Redis', () => {
   test('planted, and found: folders that are never synced', () => {
     const files = redisFolder();
     files.syncFolder = () => {};
-    replaceDataSet(placeIn(files), 2, SOURCE);
+    replaceDataSet(placeIn(files), { shards: 2 }, SOURCE);
     const after = files.afterPowerLoss(() => 0);
     expect(() => new JournalWorld(after, 2).replayed).toThrow(/missing/);
   });

@@ -84,7 +84,7 @@ withStock(
   'bases, batches of all sizes, transactions over many shards, several lives: loaded and passed by redis-check-aof',
   async () => {
     const place: Place = { files: systemFiles, parent, folder: join(parent, 'aof'), prefix: 'appendonly.aof' };
-    const dataSet = replaceDataSet(place, SHARDS, (shard, { journal }) => {
+    const dataSet = replaceDataSet(place, { shards: SHARDS }, (shard, { journal }) => {
       journal.command(9, 3);
       for (const text of ['SET', 'base', `${shard}`]) journal.argText(text);
       journal.publish();

@@ -69,6 +69,7 @@ export class DataRig {
       scripting,
     });
     return new Executor({
+      interests: [],
       ...{ ...access, ctx, commands: executor.commands, memory: executor.memory, journals: this.journals },
       doorbell: access.doorbells[FIRST_WORKER],
       hasher: new HalfSipHash(...this.rig.shared.hashKey),

@@ -1,0 +1,37 @@
+/** RESTORE with a long payload waits while its value is built, one step per attempt (src/keyspace/payload-build.ts). */
+import { type CleanupSteps, latchFor } from '../../native-free-shm/deferred-cleanup.ts';
+import type { Latch } from '../../native-free-shm/latch.ts';
+import type { Command } from '../command-api/command.ts';
+import { LONG_PAYLOAD_BYTES, PayloadBuild } from '../keyspace/payload-build.ts';
+import { hasPayloadForm } from '../keyspace/rdb-payload.ts';
+import type { Args } from '../resp/args.ts';
+import { BUSY, type Executor, GATE } from './executor.ts';
+
+export function hasLongPayload({ payloadArg }: Command, args: Args): boolean {
+  if (payloadArg === 0 || args.length(payloadArg) <= LONG_PAYLOAD_BYTES) return false;
+  return hasPayloadForm(args.buf, args.starts[payloadArg], args.ends[payloadArg]);
+}
+
+/** For a routed command that owns its arguments. */
+export function beginBuild({ ctx }: Executor, { payloadArg }: Command, args: Args): PayloadBuild {
+  return new PayloadBuild(ctx.spaces[ctx.held[0]], args.buf.subarray(args.starts[payloadArg], args.ends[payloadArg]));
+}
+
+/** For a routed command. BUSY, or GATE after a step: the command is tried again in the next event loop iteration. */
+export function continueBuild(executor: Executor, build: PayloadBuild, priority: boolean): number {
+  if (!executor.latching.acquireWaiting(priority)) return BUSY;
+  try {
+    build.step();
+  } catch (error) {
+    executor.poison(error);
+  }
+  executor.latching.release();
+  return GATE;
+}
+
+/** The command was refused, or its client has gone. */
+export function* dropBuild(build: PayloadBuild, latch: Latch): CleanupSteps {
+  while (!latchFor(latch)) yield false;
+  build.drop();
+  latch.release();
+}

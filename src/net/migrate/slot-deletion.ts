@@ -1,0 +1,26 @@
+/** Deletes the keys of slots that another node serves. */
+import { STATE } from '../../shard/shared-memory.ts';
+import type { WorkerThread } from '../worker-thread.ts';
+import { type Deletion, KEYS_PER_STEP } from './shard-steps.ts';
+
+/** As in Redis, a pause does not stop it. The next changes of the cluster wait for it, and one of them may end the pause. */
+const DELETION: Deletion = { db: 0, event: null, waitBits: STATE.snapshotFull };
+
+/** `goesOn` is asked under the latch before each step; false leaves the rest of that slot. Returns the number of deleted keys. */
+export async function deleteSlotKeys(
+  { access, executor, shardSteps }: WorkerThread,
+  slots: Iterable<number>,
+  goesOn: (slot: number) => boolean = () => true,
+): Promise<number> {
+  let total = 0;
+  for (const slot of slots) {
+    for (let deleted = KEYS_PER_STEP; deleted === KEYS_PER_STEP; total += deleted) {
+      deleted = await shardSteps.delete(access.shardOfSlot[slot], DELETION, (ks) => {
+        // the keys of a replica are those of its master
+        if ((access.stateBits() & STATE.replica) !== 0 || !goesOn(slot)) return [];
+        return Array.from(ks.slots!.entries(0, slot, KEYS_PER_STEP, executor.ctx.random32()));
+      });
+    }
+  }
+  return total;
+}

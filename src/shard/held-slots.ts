@@ -1,0 +1,16 @@
+/** Where the keys of a cluster node are. Call these under all latches, or while no command runs. */
+import { SLOTS } from '../keyspace/slot.ts';
+import type { ShardAccess } from './shard-access.ts';
+
+/** The slots that have keys in database 0, ascending. */
+export function slotsWithKeys({ spaces, shardOfSlot }: ShardAccess): number[] {
+  const slots: number[] = [];
+  for (let slot = 0; slot < SLOTS; slot++) if (spaces[shardOfSlot[slot]].slots!.root(0, slot) !== 0) slots.push(slot);
+  return slots;
+}
+
+/** The first database besides 0 that has keys, or -1. Clients of a cluster could not reach them. */
+export function databaseWithKeys({ spaces }: ShardAccess): number {
+  for (let db = 1; db < spaces[0].databases; db++) if (spaces.some((ks) => ks.count(db) > 0)) return db;
+  return -1;
+}
