@@ -12,7 +12,7 @@ import { tagOfSlot } from './routing-client.ts';
 import { TestCluster } from './test-cluster.ts';
 
 const TESTED = serverUnderTest();
-const SLOT = 16_000;
+const SLOT = 100;
 const TAG = tagOfSlot(SLOT);
 const JOBS = 'BullMQ';
 const servers = new ServerGroup();
@@ -85,6 +85,9 @@ async function expectKept(acknowledged = structuredClone(writers.acknowledged)):
 beforeAll(async () => {
   const options = { 'cluster-replica-validity-factor': 0, 'cluster-allow-replica-migration': 'no' };
   cluster = await TestCluster.start(servers, { masters: [TESTED, TESTED, TESTED], replicas: [TESTED], options });
+  // The last master will fail. redis-py 4.3 cannot read the slots while the first one is dead, with Redis too.
+  await cluster.replicate(cluster.nodes[3], cluster.nodes[2]);
+  await cluster.settled();
   writers.addIoredis(`${TAG}ioredis`, ioredis());
   writers.addPython(`${TAG}redis-py`, 'cluster', cluster.nodes);
   await startNodeRedis();
@@ -97,7 +100,7 @@ afterAll(async () => {
 });
 
 test('the slot moves key by key', async () => {
-  const [, target, source] = cluster.nodes;
+  const [source, target] = cluster.nodes;
   await cluster.openSlot(SLOT, source, target);
   await source.must(
     'MIGRATE',
@@ -118,7 +121,7 @@ test('the slot moves key by key', async () => {
 });
 
 test('the slot moves atomically', async () => {
-  const [target, source] = cluster.nodes;
+  const [, source, target] = cluster.nodes;
   if (TESTED.kind === 'skein') await cluster.moveAtomically(SLOT, SLOT, source, target);
   else await cluster.moveSlot(SLOT, source, target);
   await writers.goOn(cluster);
@@ -132,7 +135,7 @@ test('a manual failover', async () => {
 });
 
 test('the master is killed', async () => {
-  const [replica, , , master] = cluster.nodes;
+  const [, , replica, master] = cluster.nodes;
   // it reads the slots again only after MOVED, with Redis too
   const stuck = `${TAG}node-redis 5`;
   const replicated = structuredClone(writers.acknowledged);

@@ -79,7 +79,7 @@ describeWith(['redis-server', 'redis-cli'], 'redis-cli --cluster', () => {
   test.each([
     ['Skein', 3000, 1],
     ['Redis', 8000, 0],
-  ])('fix completes a move from %s', async (_, slot, to) => {
+  ])('fix closes a slot that has half left %s', async (_, slot, to) => {
     const [source, target] = [await cluster.ownerOf(slot), nodes[to]];
     await write(`${tagOfSlot(slot)}moved`, `${tagOfSlot(slot)}left`);
     await cluster.openSlot(slot, source, target);
@@ -87,7 +87,8 @@ describeWith(['redis-server', 'redis-cli'], 'redis-cli --cluster', () => {
     const check = await run('redis-cli', ['--cluster', 'check', source.address]);
     expect(check.stdout).toContain(`The following slots are open: ${slot}`);
     await manage(`fix ${source.address}`);
-    expect(await target.must('CLUSTER', 'COUNTKEYSINSLOT', slot)).toBe(2);
+    await cluster.settled();
+    expect(await (await cluster.ownerOf(slot)).must('CLUSTER', 'COUNTKEYSINSLOT', slot)).toBe(2);
   });
 
   test('fix gives a slot without an owner to the node that has its keys', async () => {
