@@ -23,6 +23,7 @@ const ENTRIES = [
   ['workers/background'],
   ['workers/load'],
   ['workers/raft'],
+  ['workers/cluster'],
 ];
 
 /**

@@ -54,6 +54,8 @@ export interface InfoSource {
   readonly replication: InfoReplication;
   /** Null: Raft is off. */
   readonly raft: RaftWords | null;
+  /** The links of the cluster bus. Only in cluster mode. */
+  readonly bus?: { readonly linkCount: number; readonly unsentBytes: number } | null;
   readonly spaces: readonly InfoSpace[];
   readonly journals: readonly InfoJournal[];
   /** See save-state.ts. */

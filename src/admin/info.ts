@@ -5,6 +5,7 @@
 
 import os from 'node:os';
 import { CLIENT_FLAG } from './client-records.ts';
+import { sendsRedirects } from './cluster-mode.ts';
 import { InfoFields } from './info-fields.ts';
 import { raftSection } from './info-raft.ts';
 import { replication } from './info-replication.ts';
@@ -13,7 +14,6 @@ import { listenersOf, mainPort } from './listeners.ts';
 import { residentBytes } from './resident-memory.ts';
 import { SAVE } from './save-state.ts';
 import type { CounterName } from './server-counters.ts';
-import { redirectsByMoved } from './settings-raft.ts';
 import { supervisorOf } from './supervisor-of.ts';
 import { REDIS_VERSION, SKEIN_VERSION } from './version.ts';
 
@@ -51,7 +51,7 @@ function server(source: InfoSource, fields: InfoFields, _commands: unknown, coun
   const hz = source.settings.number('hz');
   fields.add('redis_version', REDIS_VERSION);
   fields.add('skein_version', SKEIN_VERSION);
-  fields.add('redis_mode', counted === null && !redirectsByMoved(source.settings) ? 'standalone' : 'cluster');
+  fields.add('redis_mode', counted === null && !sendsRedirects(source.settings) ? 'standalone' : 'cluster');
   fields.add('os', `${os.type()} ${os.release()} ${os.machine()}`);
   fields.add('arch_bits', 64);
   fields.add('node_version', process.versions.node);
@@ -83,7 +83,7 @@ function server(source: InfoSource, fields: InfoFields, _commands: unknown, coun
 function clients(source: InfoSource, fields: InfoFields): void {
   const infos = source.clients.list();
   fields.add('connected_clients', infos.filter((info) => (info.flags & CLIENT_FLAG.replica) === 0).length);
-  fields.add('cluster_connections', 0);
+  fields.add('cluster_connections', source.bus?.linkCount ?? 0);
   fields.add('maxclients', source.settings.number('maxclients'));
   fields.add('client_recent_max_input_buffer', Math.max(0, ...infos.map((info) => info.queryBytes)));
   fields.add('client_recent_max_output_buffer', Math.max(0, ...infos.map((info) => info.outputBytes)));
@@ -164,7 +164,8 @@ function memory(source: InfoSource, fields: InfoFields): void {
   fields.add('mem_replication_backlog', backlog);
   fields.add('mem_total_replication_buffers', backlog + replicas);
   // used_memory has no buffers, so none of it is left out for eviction
-  fields.zeros('mem_cluster_links', 'mem_not_counted_for_evict', 'allocator_muzzy');
+  fields.add('mem_cluster_links', source.bus?.unsentBytes ?? 0);
+  fields.zeros('mem_not_counted_for_evict', 'allocator_muzzy');
   fields.add('mem_allocator', 'skein-arena');
   fields.zeros('active_defrag_running');
   fields.add(
@@ -373,7 +374,7 @@ function errorstats(source: InfoSource, fields: InfoFields): void {
 }
 
 function cluster(source: InfoSource, fields: InfoFields): void {
-  fields.add('cluster_enabled', +(source.settings.flag('cluster-ports') || redirectsByMoved(source.settings)));
+  fields.add('cluster_enabled', +(source.settings.flag('cluster-ports') || sendsRedirects(source.settings)));
 }
 
 function keyspace(source: InfoSource, fields: InfoFields, _commands: unknown, counted: Counted): void {

@@ -1,6 +1,8 @@
-/** The topology as one client sees it: the replies of CLUSTER SLOTS, SHARDS, NODES and INFO. */
+/** The topology as one client sees it: the replies of CLUSTER SLOTS, SHARDS, NODES, LINKS and INFO. */
 import { SLOTS } from '../keyspace/slot.ts';
 import type { ReplyWriter } from '../resp/reply-writer.ts';
+import { PACKET_TYPES } from './bus/packet.ts';
+import { type BusFigures, type Contact, NO_FIGURES } from './bus-status.ts';
 import type { ClusterNode, Topology } from './topology.ts';
 
 export interface Viewer {
@@ -20,23 +22,46 @@ export class TopologyView {
   readonly myself: ClusterNode;
   private readonly epoch: number;
   private readonly viewer: Viewer;
+  private readonly bus: Topology['bus'];
+  private readonly figures: BusFigures;
+  private readonly byMaster: Map<string | null, ClusterNode[]>;
 
-  constructor(topology: Topology, viewer: Viewer) {
-    this.nodes = topology.nodes.map((node) => ({ ...node, ip: node.ip || viewer.ip }));
+  constructor(topology: Topology, viewer: Viewer, figures = NO_FIGURES) {
+    const { nodes, bus } = topology;
+    this.bus = bus;
+    this.figures = figures;
+    this.nodes = bus === undefined ? nodes.map((node) => ({ ...node, ip: node.ip || viewer.ip })) : nodes;
+    this.byMaster = Map.groupBy(this.nodes, (node) => node.master);
     this.myself = this.nodes[viewer.node];
     this.epoch = topology.epoch;
     this.viewer = viewer;
   }
 
   replicasOf(master: ClusterNode): ClusterNode[] {
-    return this.nodes.filter((node) => node.master === master.id);
+    return this.byMaster.get(master.id) ?? [];
+  }
+
+  flagsOf(node: ClusterNode): string[] {
+    if (node.flags !== undefined) return node.flags;
+    const role = node.master === null ? 'master' : 'slave';
+    return [...(node === this.myself ? ['myself'] : []), role, ...(isOnline(node) ? [] : ['fail'])];
+  }
+
+  private contactOf(node: ClusterNode): Contact {
+    const isConnected = this.bus === undefined ? isOnline(node) : node === this.myself;
+    return this.figures.contacts[node.id] ?? { pingSent: 0, pongReceived: 0, offset: 0, isConnected };
+  }
+
+  private healthOf(node: ClusterNode): string {
+    const lacksData = this.bus !== undefined && node.master !== null && this.contactOf(node).offset === 0;
+    return isOnline(node) && lacksData ? 'loading' : node.health;
   }
 
   replySlots(reply: ReplyWriter): void {
     const ranges = this.nodes.flatMap((master) => master.slots.map(([first, last]) => ({ first, last, master })));
     reply.array(ranges.length);
     for (const { first, last, master } of ranges.sort((a, b) => a.first - b.first)) {
-      const servers = [master, ...this.replicasOf(master).filter(isOnline)];
+      const servers = [master, ...this.replicasOf(master).filter((node) => this.healthOf(node) === 'online')];
       reply.array(2 + servers.length);
       reply.integer(first);
       reply.integer(last);
@@ -51,16 +76,28 @@ export class TopologyView {
     else reply.bulkText(this.endpointOf(node));
     reply.integer(this.portOf(node));
     reply.bulkText(node.id);
-    const otherNames = present({ ip: node.ip, hostname: node.hostname }).filter(([name]) => name !== endpointType);
+    const names: Field[] = [['ip', node.ip], ...present({ hostname: node.hostname })];
+    const otherNames = names.filter(([name]) => name !== endpointType);
     replyFields(otherNames, reply);
   }
 
-  /** `offset`: of the replication stream. */
+  /** Each master with its replicas. A failed master stays in the group of the replica that has replaced it. */
+  private groups(): ClusterNode[][] {
+    const masters = this.nodes.filter((node) => this.flagsOf(node).includes('master'));
+    const owners = new Map(masters.filter(hasSlots).map((node) => [node.groupId, node]));
+    const headOf = (node: ClusterNode) =>
+      isOnline(node) || hasSlots(node) ? node : (owners.get(node.groupId) ?? node);
+    return Array.from(Map.groupBy(masters, headOf), ([head, all]) =>
+      [head, ...all.filter((node) => node !== head)].flatMap((node) => [node, ...this.replicasOf(node)]),
+    );
+  }
+
+  /** `offset`: of this server's replication stream. */
   replyShards(offset: number, reply: ReplyWriter): void {
-    const masters = this.nodes.filter((node) => node.master === null);
-    reply.array(masters.length);
-    for (const master of masters) {
-      const group = [master, ...this.replicasOf(master)];
+    const groups = this.groups();
+    reply.array(groups.length);
+    for (const group of groups) {
+      const [master] = group;
       reply.map(2);
       reply.bulkText('slots');
       reply.array(2 * master.slots.length);
@@ -72,43 +109,64 @@ export class TopologyView {
   }
 
   private fieldsOf(node: ClusterNode, offset: number): Field[] {
+    const isOwnOffset = this.bus === undefined || (node === this.myself && node.master === null);
     return [
-      ...present({ id: node.id, port: node.port, 'tls-port': node.tlsPort, ip: node.ip }),
+      ...present({ id: node.id, port: node.port, 'tls-port': node.tlsPort }),
+      ['ip', node.ip],
       ['endpoint', this.endpointOf(node)],
       ...present({ hostname: node.hostname }),
       ['role', node.master === null ? 'master' : 'replica'],
-      ['replication-offset', offset],
-      ['health', node.health],
+      ['replication-offset', isOwnOffset ? offset : this.contactOf(node).offset],
+      ['health', this.healthOf(node)],
     ];
   }
 
-  /** A line of CLUSTER NODES. The times of ping and pong are 0. */
+  /** A line of CLUSTER NODES. */
   lineOf(node: ClusterNode): string {
     const address = `${node.ip}:${this.portOf(node)}@${node.busPort ?? 0}${node.hostname === '' ? '' : `,${node.hostname}`}`;
-    const flags = [node.master === null ? 'master' : 'slave'];
-    if (node === this.myself) flags.unshift('myself');
-    if (!isOnline(node)) flags.push('fail');
-    const link = isOnline(node) ? 'connected' : 'disconnected';
-    const slots = node.slots.map(([first, last]) => (first === last ? first : `${first}-${last}`));
-    return [node.id, address, flags.join(), node.master ?? '-', 0, 0, node.epoch, link, ...slots].join(' ');
+    const { pingSent, pongReceived, isConnected } = this.contactOf(node);
+    return [
+      ...[node.id, address, this.flagsOf(node).join(), node.master ?? '-', pingSent, pongReceived, node.epoch],
+      isConnected ? 'connected' : 'disconnected',
+      ...node.slots.map(([first, last]) => (first === last ? first : `${first}-${last}`)),
+      ...(node === this.myself ? this.openSlots() : []),
+    ].join(' ');
+  }
+
+  private openSlots(): string[] {
+    const { migrating = [], importing = [] } = this.bus ?? {};
+    const texts = new Map<number, string>();
+    for (const [slot, source] of importing) texts.set(slot, `[${slot}-<-${source}]`);
+    for (const [slot, target] of migrating) texts.set(slot, `[${slot}->-${target}]`);
+    return [...texts].sort(([a], [b]) => a - b).map(([, text]) => text);
+  }
+
+  replyLinks(reply: ReplyWriter): void {
+    reply.array(this.figures.links.length);
+    for (const { direction, node, createdMs, unsentBytes } of this.figures.links) {
+      const buffer = { 'send-buffer-allocated': unsentBytes, 'send-buffer-used': unsentBytes };
+      const events = unsentBytes > 0 ? 'rw' : 'r';
+      replyFields(Object.entries({ direction, node, 'create-time': createdMs, events, ...buffer }), reply);
+    }
   }
 
   infoText(): string {
     const assigned = slotCount(this.nodes);
     const served = slotCount(this.nodes.filter(isOnline));
+    const suspected = slotCount(this.nodes.filter((node) => isOnline(node) && node.flags?.includes('fail?')));
     const fields = Object.entries({
-      cluster_state: served === SLOTS ? 'ok' : 'fail',
+      cluster_state: (this.bus?.isUp ?? served === SLOTS) ? 'ok' : 'fail',
       cluster_slots_assigned: assigned,
-      cluster_slots_ok: served,
-      cluster_slots_pfail: 0,
+      cluster_slots_ok: served - suspected,
+      cluster_slots_pfail: suspected,
       cluster_slots_fail: assigned - served,
       cluster_known_nodes: this.nodes.length,
-      cluster_size: this.nodes.filter((node) => node.slots.length > 0).length,
+      cluster_size: this.nodes.filter(hasSlots).length,
       cluster_current_epoch: this.epoch,
       cluster_my_epoch: this.myself.epoch,
-      cluster_stats_messages_sent: 0,
-      cluster_stats_messages_received: 0,
-      total_cluster_links_buffer_limit_exceeded: 0,
+      ...packetCounts('sent', this.figures.sent),
+      ...packetCounts('received', this.figures.received),
+      total_cluster_links_buffer_limit_exceeded: this.figures.overflows,
     });
     return fields.map(([name, value]) => `${name}:${value}\r\n`).join('');
   }
@@ -126,6 +184,18 @@ export class TopologyView {
 
 function isOnline(node: ClusterNode): boolean {
   return node.health === 'online';
+}
+
+function hasSlots(node: ClusterNode): boolean {
+  return node.slots.length > 0;
+}
+
+/** A field for each type that has occurred, and their sum. */
+function packetCounts(way: 'sent' | 'received', counts: readonly number[]): Record<string, number> {
+  const fields: Record<string, number> = {};
+  for (const [type, count] of counts.entries())
+    if (count > 0) fields[`cluster_stats_messages_${PACKET_TYPES[type]}_${way}`] = count;
+  return { ...fields, [`cluster_stats_messages_${way}`]: counts.reduce((sum, count) => sum + count, 0) };
 }
 
 function slotCount(nodes: readonly ClusterNode[]): number {

@@ -9,18 +9,20 @@ export interface ClusterNode {
   id: string;
   /** A master and its replicas have the same. Redis calls such a group a shard. */
   groupId: string;
-  /** '': the address to which the client has connected. */
+  /** '': the address to which the client has connected. In cluster mode: unknown. */
   ip: string;
   /** '': none. */
   hostname: string;
   /** Ports; 0: none. */
   port: number;
   tlsPort: number;
-  /** For the other members of a Raft group. */
+  /** For the other nodes of a cluster or Raft group. */
   busPort?: number;
   /** The id of its master. Null: it is a master. */
   master: string | null;
   health: 'online' | 'fail';
+  /** In cluster mode: as CLUSTER NODES shows them. */
+  flags?: string[];
   /** The epoch in which its slots last changed. */
   epoch: number;
   /** Ascending. A replica has none. */
@@ -47,6 +49,8 @@ export interface Topology {
   shares: NodeShare[];
   /** By Session.nodePort: the worker that serves the connections of the node. */
   workers: number[];
+  /** In cluster mode: the state of the cluster, and this node's open slots with the nodes at their other ends. */
+  bus?: { isUp: boolean; migrating: [number, string][]; importing: [number, string][] };
 }
 
 /** Has no value while the server is no cluster. */
@@ -54,7 +58,9 @@ export type TopologyTable = SharedJson<Topology>;
 
 /** 60 nodes with 256 shards and the longest names need a quarter of it. */
 const TABLE_BYTES = 1 << 20;
+/** Enough for 16 384 nodes with the longest names. */
+const CLUSTER_TABLE_BYTES = 1 << 24;
 
-export function createTopologyMemory(): SharedArrayBuffer {
-  return sparseBytes(TABLE_BYTES);
+export function createTopologyMemory(isCluster = false): SharedArrayBuffer {
+  return sparseBytes(isCluster ? CLUSTER_TABLE_BYTES : TABLE_BYTES);
 }

@@ -14,6 +14,7 @@ import type { LatencyEvents } from '../admin/latency-events.ts';
 import type { ShardLoads } from '../admin/shard-loads.ts';
 import type { SlotLoads } from '../admin/slot-loads.ts';
 import type { SlowLog } from '../admin/slow-log.ts';
+import type { BusStatus } from '../cluster/bus-status.ts';
 import { NO_SHARE, type NodeShare, type TopologyTable } from '../cluster/topology.ts';
 import type { Journal } from '../journal/journal.ts';
 import type { Keyspace } from '../keyspace/keyspace.ts';
@@ -68,6 +69,8 @@ export interface ServerContext extends InfoSource {
   /** Pub/sub, client-side caching and MONITOR. */
   readonly pushes: PushHub;
   readonly cleanup: DeferredCleanup;
+  /** Only in cluster mode. */
+  readonly bus?: BusStatus | null;
   readonly replication: StreamLog;
   readonly topology: TopologyTable;
   /** Null: Raft is off. */

@@ -46,6 +46,10 @@ export function settingsOf(options: ServerSettings): LoadedSettings {
       values.set(setting.name, parse(setting, value, values));
       if (given === options) places.set(setting.name, [`option ${name}`]);
     }
+  if (values.get('cluster-enabled') === 1)
+    throw new TypeError(
+      'An embedded server cannot be a node of a cluster: start it as a process, or use cluster-ports',
+    );
   const keepsFiles = values.get('appendonly') === 1 || values.get('save') !== '';
   if (keepsFiles && !places.has('dir')) throw new TypeError('The settings appendonly and save need the setting dir');
   const isImplemented = ({ name, implemented, defaultValue }: Setting<SettingName>): boolean =>

@@ -14,6 +14,9 @@ import type { ServerSamplesMemory } from '../admin/server-samples.ts';
 import type { SettingsMemory } from '../admin/settings-store.ts';
 import type { ShardLoadsMemory } from '../admin/shard-loads.ts';
 import type { SlowLogMemory } from '../admin/slow-log.ts';
+import type { BusOrder } from '../cluster/bus-orders.ts';
+import type { BusStatusMemory } from '../cluster/bus-status.ts';
+import type { SlotRange } from '../cluster/topology.ts';
 import type { JournalMemory } from '../journal/journal-memory.ts';
 import type { SumShare } from '../persistence/rdb-input.ts';
 import type { RdbLoaded } from '../persistence/rdb-load.ts';
@@ -63,6 +66,8 @@ export interface ThreadStart {
   tls: SharedArrayBuffer;
   /** See cluster/topology.ts. */
   topology: SharedArrayBuffer;
+  /** Null: cluster mode is off. */
+  bus: BusStatusMemory | null;
   /** See admin/save-state.ts. */
   saves: SharedArrayBuffer;
   replication: ReplicationMemory;
@@ -126,6 +131,8 @@ export type ToWorker =
   | { kind: 'check-subscriptions' }
   /** The role may have changed: worker 0 follows the setting replicaof. */
   | { kind: 'follow'; hasNewMaster: boolean }
+  /** Delete the keys of slots that this node has lost, or all data. Answer: `slots-dropped`. */
+  | { kind: 'drop-slots'; slots: SlotRange[] | 'all' }
   | SyncToWorker
   | RegionToWorker
   | RoutingToWorker
@@ -156,6 +163,7 @@ export type FromWorker =
   | { kind: 'listen-failed'; message: string }
   | (AcceptorRequest & { worker: number; session: number })
   | { kind: 'quiet' }
+  | { kind: 'slots-dropped' }
   | { kind: 'region-stepped' }
   | { kind: 'full-sync'; replica: WaitingReplica }
   /** A replica is online, or has gone. */
@@ -196,6 +204,8 @@ export type AcceptorRequest =
   | { kind: 'pause'; endMs: number; all: boolean }
   | { kind: 'abort-shutdown' }
   | { kind: 'raft'; request: RaftRequest }
+  /** Each order gets a reply. Those of one EXEC come together. */
+  | { kind: 'cluster'; orders: BusOrder[] }
   /** FAILOVER; null: FAILOVER ABORT. */
   | { kind: 'failover'; order: FailoverOrder | null }
   /** The settings replicaof or replica-read-only have changed. */

@@ -54,6 +54,9 @@ export function acceptorHandlers(acceptor: Acceptor): MessageHandlers<FromWorker
       answer(message)('+OK\r\n');
     },
     raft: async (message) => answer(message)(await acceptor.raft!.ask(message.request)),
+    cluster: async (message) => {
+      for (const reply of await acceptor.cluster!.answer(message.orders)) answer(message)(reply);
+    },
     'handed-over': ({ problem }) => acceptor.failover.answered(problem),
     'begin-sync': (order) => new SyncRun(acceptor, order).run(),
     'replicas-changed': () => {
@@ -72,6 +75,7 @@ export function acceptorHandlers(acceptor: Acceptor): MessageHandlers<FromWorker
       'sync-loaded': ignore,
       'data-swapped': ignore,
       'region-stepped': ignore,
+      'slots-dropped': ignore,
       'rings-added': ignore,
       'ring-checked': ignore,
       retired: ignore,
@@ -81,8 +85,9 @@ export function acceptorHandlers(acceptor: Acceptor): MessageHandlers<FromWorker
 }
 
 /** Listens as the settings say. Returns the reply of CONFIG SET. */
-async function listen({ listeners }: Acceptor): Promise<string> {
+async function listen({ listeners, cluster }: Acceptor): Promise<string> {
   const failure = await listeners.follow();
+  if (failure === null) await cluster?.followSettings();
   return failure === null ? '+OK\r\n' : `-${failed(failure.setting, failure.reason)}\r\n`;
 }
 

@@ -38,6 +38,7 @@ import { RunningScripts } from '../threads/running-scripts.ts';
 import { Supervisor, type WorkerLink } from '../threads/supervisor.ts';
 import { acceptorHandlers } from './acceptor-messages.ts';
 import { acceptorTasks } from './acceptor-tasks.ts';
+import type { ClusterMember } from './cluster/cluster-member.ts';
 import { ClusterPorts } from './cluster-ports.ts';
 import { commandsNamedBy } from './command-names.ts';
 import { JournalThreads } from './journal-threads.ts';
@@ -106,6 +107,8 @@ export class Acceptor {
   readonly failover: Failover;
   /** Null: Raft is off. */
   readonly raft: RaftNode | null;
+  /** Null: cluster mode is off. */
+  cluster: ClusterMember | null = null;
   private readonly saves: Float64Array;
   /** The highest thread number, that of the journal thread. */
   private readonly threads: number;
@@ -250,6 +253,7 @@ export class Acceptor {
     // a socket with `data` events may hold bytes that it has read
     this.router.canMove = staticReader && this.sockets.way === 'transfer' && this.firstWorkers[0].isLocal !== true;
     await this.listen();
+    if (settings.flag('cluster-enabled')) await this.openCluster();
     // after listening: if the port is taken, the pid file may be that of the other server
     startup.writePidFile();
     startup.announce();
@@ -285,6 +289,7 @@ export class Acceptor {
       setHistoryRules(access.process, settings.text('history-rule'), 0);
       access.setState(STATE.loading, false);
     });
+    await this.cluster?.start();
     patience.close();
     newConnections.acceptAll();
     if (settings.text('replicaof') !== '') await this.role.follow();
@@ -319,6 +324,12 @@ export class Acceptor {
     const failure = await this.listeners.follow();
     if (failure === null) return;
     this.startup.fatalPort(`${failure.fatal}${failure.setting === 'port' ? ' Choose another port with --port.' : ''}`);
+  }
+
+  private async openCluster(): Promise<void> {
+    const { ClusterMember } = await import('./cluster/cluster-member.ts');
+    this.cluster = new ClusterMember(this);
+    await this.cluster.open();
   }
 
   private async listenUnix(): Promise<void> {

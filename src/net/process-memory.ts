@@ -17,6 +17,7 @@ import type { SettingsMemory, SettingsStore } from '../admin/settings-store.ts';
 import { createShardLoads } from '../admin/shard-loads.ts';
 import { createSlotLoads } from '../admin/slot-loads.ts';
 import { createSlowLog } from '../admin/slow-log.ts';
+import { createBusStatus } from '../cluster/bus-status.ts';
 import { createTopologyMemory } from '../cluster/topology.ts';
 import { random32 } from '../env/random.ts';
 import { createJournalMemory } from '../journal/journal-memory.ts';
@@ -88,7 +89,8 @@ export function createProcessMemory(
     pubsub: { ...createPubsubMemory(workers, shards), ...(isCluster && { bus: createBusLog() }) },
     scripts: createScriptStore(),
     tls: TlsStore.create(),
-    topology: createTopologyMemory(),
+    topology: createTopologyMemory(settings.flag('cluster-enabled')),
+    bus: settings.flag('cluster-enabled') ? createBusStatus() : null,
     saves: createSaveState(startedMs),
     replication: createReplicationMemory(workers, newHistoryId(), mostShardBytes),
   };

@@ -11,6 +11,7 @@ import { ServerSamples } from '../admin/server-samples.ts';
 import { ShardLoads } from '../admin/shard-loads.ts';
 import { SlotLoads } from '../admin/slot-loads.ts';
 import { SlowLog } from '../admin/slow-log.ts';
+import { BusStatus } from '../cluster/bus-status.ts';
 import { HotKeys } from '../command-api/hot-keys.ts';
 import type { ServerContext } from '../command-api/session.ts';
 import { SizeLogs } from '../command-api/size-logs.ts';
@@ -60,6 +61,7 @@ export function workerContext(
     journals: durability.journals,
     replication: worker.replication,
     topology: new SharedJson(start.topology),
+    bus: start.bus && new BusStatus(start.bus),
     saves: new Float64Array(start.saves),
     scripting: worker.scripting,
     steadyMs,

@@ -4,6 +4,7 @@ import type { Users } from '../acl/users.ts';
 import { ClientRecords } from '../admin/client-records.ts';
 import { Log, type LogLevel } from '../admin/log.ts';
 import type { SettingsStore } from '../admin/settings-store.ts';
+import type { BusOrder } from '../cluster/bus-orders.ts';
 import type { ServerControl } from '../command-api/server-control.ts';
 import type { Session } from '../command-api/session.ts';
 import { realDirectory } from '../env/files.ts';
@@ -37,6 +38,7 @@ export class WorkerControl implements ServerControl {
   readonly feed: ServerControl['feed'];
   /** By session: see `ask`. */
   private readonly onErrors = new Map<number, () => void>();
+  private readonly busOrders = new Map<number, BusOrder[]>();
 
   constructor(
     host: Host,
@@ -78,7 +80,21 @@ export class WorkerControl implements ServerControl {
       throw new Error(`${request.kind} needs the command flag noscript`);
     session.park();
     if (onError !== undefined) this.onErrors.set(session.id, onError);
-    this.send({ ...request, worker: this.start.worker, session: session.id });
+    if (request.kind === 'cluster') this.busOrdersOf(session.id).push(...request.orders);
+    else this.send({ ...request, worker: this.start.worker, session: session.id });
+  }
+
+  /** The CLUSTER commands of one EXEC leave in one message, so that no packet of another node comes between them. */
+  private busOrdersOf(session: number): BusOrder[] {
+    const known = this.busOrders.get(session);
+    if (known !== undefined) return known;
+    const orders: BusOrder[] = [];
+    this.busOrders.set(session, orders);
+    queueMicrotask(() => {
+      this.busOrders.delete(session);
+      this.send({ kind: 'cluster', orders, worker: this.start.worker, session });
+    });
+    return orders;
   }
 
   /** The acceptor has answered; the session may be gone. */
@@ -109,7 +125,9 @@ export class WorkerControl implements ServerControl {
 
   rewriteConfig(): string | null {
     const user = usersAsSetting(this.settings, this.users);
-    return rewriteConfigFile(this.start.identity.configFile, { ...this.settings.all(), user });
+    // the master of a cluster node is in nodes.conf
+    const replicaof = this.start.bus === null ? this.settings.text('replicaof') : '';
+    return rewriteConfigFile(this.start.identity.configFile, { ...this.settings.all(), user, replicaof });
   }
 
   loadUsers(): string | null {

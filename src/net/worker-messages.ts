@@ -2,6 +2,7 @@
 
 import type { Server, Socket } from 'node:net';
 import type { ToWorker } from '../messages/thread-messages.ts';
+import { dropSlots } from './cluster/dropped-slots.ts';
 import { listenUnix } from './listener.ts';
 import type { MessageHandlers } from './message-handlers.ts';
 import { endIfIdle } from './pool/worker-end.ts';
@@ -85,6 +86,7 @@ export function workerHandlers(worker: WorkerThread): MessageHandlers<ToWorker> 
     },
     'load-sync': (request) => loader.loadSync(request),
     'swap-data': (swap) => swapData(worker, swap),
+    'drop-slots': ({ slots }) => dropSlots(worker, slots),
     'sync-ended': ({ failure }) => worker.masterLink!.syncEnded(failure),
     'sync-step': ({ client, step }) => feeds.takeStep(client, step),
     'check-subscriptions': () => {

@@ -202,6 +202,10 @@ export class ScriptStore {
     Atomics.sub(this.words, SLOW, 1);
   }
 
+  runsOn(thread: number): boolean {
+    return Atomics.load(this.words, this.place(thread) + KIND) !== RUNS.nothing;
+  }
+
   /** The number of scripts that a thread has started. It identifies the running one. */
   runNumber(thread: number): number {
     return this.words[this.place(thread) + NUMBER];

@@ -50,7 +50,7 @@ const MAY_IMPORT: Record<string, readonly string[]> = {
   'src/scripting': ['native-free-shm', 'src/resp', 'src/env', 'src/lua', 'src/lua-compiler', 'src/lua-library'],
   'src/messages': [
     ...['native-free-shm', 'src/resp', 'src/admin', 'src/journal', 'src/persistence', 'src/shard', 'src/pubsub'],
-    ...['src/scripting', 'src/acl', 'src/replication', 'src/raft'],
+    ...['src/scripting', 'src/acl', 'src/replication', 'src/raft', 'src/cluster'],
   ],
   'src/command-api': [...BELOW_HANDLERS, 'src/journal', 'src/messages'],
   'src/commands': [...BELOW_HANDLERS, 'src/command-api'],

@@ -1,7 +1,7 @@
-/** CLUSTER, ASKING, READONLY and READWRITE. Without `cluster-ports` or Raft they reply like a Redis server with `cluster-enabled no`. */
+/** CLUSTER, ASKING, READONLY and READWRITE. They need cluster mode, `cluster-ports` or Raft. */
 
 import type { Session } from '../../command-api/session.ts';
-import type { CommandDocArgument, CommandSpec, FlagName, SessionHandler } from '../../command-api/spec.ts';
+import type { CommandSpec, FlagName, SessionHandler } from '../../command-api/spec.ts';
 import {
   block,
   commandFamily,
@@ -19,7 +19,21 @@ import { describeGroup, forgetMember, type RaftHandler, takeOver, withRaft } fro
 import { readOnly, readWrite } from '../raft/read-choice.ts';
 import { helpCommand } from '../server/help-command.ts';
 import {
+  epochOrder,
+  failoverOrder,
+  meetOrder,
+  nodeOrder,
+  type OrderParser,
+  ordering,
+  plainOrder,
+  resetOrder,
+  setSlotOrder,
+  slotsOrder,
+  withBus,
+} from './cluster-changes.ts';
+import {
   clusterInfo,
+  clusterLinks,
   clusterMyId,
   clusterMyShardId,
   clusterNodes,
@@ -127,55 +141,60 @@ function unsupported(name: string): SessionHandler {
   });
 }
 
-/** A subcommand that needs the bus between the processes of a Redis Cluster. */
-function refused(
+/** A subcommand that the cluster thread runs. `ofRaft`: what it does in a Raft group. */
+function change(
   name: string,
   arity: number,
-  parts: CommandDocArgument[],
-  details: Partial<CommandSpec> = {},
+  summary: string,
+  parse: OrderParser,
+  { ofRaft, ...details }: Partial<CommandSpec> & { ofRaft?: RaftHandler } = {},
 ): CommandSpec {
-  return command(name, '3.0.0', arity, ['admin', 'stale', 'no_async_loading'], [], {
-    summary: 'Not supported: it needs the cluster bus.',
-    complexity: 'O(1)',
-    session: unsupported(name),
-    ...(parts.length > 0 ? { arguments: parts } : {}),
-    ...details,
-  });
+  const otherwise = ofRaft === undefined ? unsupported(name) : withRaft(ofRaft, unsupported(name));
+  const usual = { summary, complexity: 'O(N) for N nodes and slots', session: withBus(ordering(parse), otherwise) };
+  return command(name, '3.0.0', arity, ['admin', 'stale', 'no_async_loading'], [], { ...usual, ...details });
 }
 
-const RANGES = several(block('range', integer('start-slot'), integer('end-slot')));
+const OF_SLOTS = { arguments: [several(SLOT)] };
+const OF_RANGES = { since: '7.0.0', arguments: [several(block('range', integer('start-slot'), integer('end-slot')))] };
 const SLOT_STATES = ['importing', 'migrating', 'node'].map((name) => ({ ...text(name), token: name.toUpperCase() }));
 
-const REFUSED: CommandSpec[] = [
-  refused('addslots', -3, [several(SLOT)]),
-  refused('addslotsrange', -4, [RANGES], { since: '7.0.0' }),
-  refused('bumpepoch', 2, [], { tips: NONDETERMINISTIC }),
-  refused('count-failure-reports', 3, [NODE_ID], { flags: ['admin', 'stale'], tips: NONDETERMINISTIC }),
-  refused('delslots', -3, [several(SLOT)]),
-  refused('delslotsrange', -4, [RANGES], { since: '7.0.0' }),
-  refused('flushslots', 2, []),
-  refused('links', 2, [], { since: '7.0.0', flags: ['stale'], tips: NONDETERMINISTIC }),
-  refused('meet', -4, [text('ip'), integer('port'), optional(integer('cluster-bus-port'), '4.0.0')], {
+const OF_BUS: CommandSpec[] = [
+  change('addslots', -3, 'Gives this node slots that have no owner.', slotsOrder('addslots', 1), OF_SLOTS),
+  change('addslotsrange', -4, 'As ADDSLOTS, for ranges.', slotsOrder('addslots', 2), OF_RANGES),
+  change('bumpepoch', 2, 'Gives this node the highest epoch.', plainOrder('bumpepoch'), { tips: NONDETERMINISTIC }),
+  change('count-failure-reports', 3, 'Counts the masters that suspect a node.', nodeOrder('count-failure-reports'), {
+    ...OF_NODE,
+    tips: NONDETERMINISTIC,
+  }),
+  change('delslots', -3, 'Forgets the owners of slots.', slotsOrder('delslots', 1), OF_SLOTS),
+  change('delslotsrange', -4, 'As DELSLOTS, for ranges.', slotsOrder('delslots', 2), OF_RANGES),
+  change('failover', -2, 'Makes this replica the master. With Raft: the leader.', failoverOrder, {
+    arguments: [optional(oneOf('options', token('FORCE'), token('TAKEOVER')))],
+    ofRaft: takeOver,
+  }),
+  change('flushslots', 2, 'Gives up all slots of this node.', plainOrder('flushslots')),
+  change('forget', 3, 'Removes a node from the cluster or Raft group.', nodeOrder('forget'), {
+    arguments: [NODE_ID],
+    ofRaft: forgetMember,
+  }),
+  report('links', '7.0.0', 'Lists the connections of the bus.', withBus(clusterLinks, unsupported('links'))),
+  change('meet', -4, 'Connects this node with the cluster of another one.', meetOrder, {
+    arguments: [text('ip'), integer('port'), optional(integer('cluster-bus-port'), '4.0.0')],
     history: [['4.0.0', 'Takes the port of the bus.']],
   }),
-  refused('replicate', 3, [NODE_ID]),
-  refused('reset', -2, [optional(oneOf('reset-type', token('HARD'), token('SOFT')))], {
+  change('replicate', 3, 'Makes this node a replica of a master.', nodeOrder('replicate'), { arguments: [NODE_ID] }),
+  change('reset', -2, 'Forgets all slots and other nodes. HARD: also the id and the epochs.', resetOrder, {
+    arguments: [optional(oneOf('reset-type', token('HARD'), token('SOFT')))],
     flags: ['admin', 'noscript', 'stale'],
   }),
-  refused('saveconfig', 2, []),
-  refused('set-config-epoch', 3, [integer('config-epoch')]),
-  refused('setslot', -4, [SLOT, oneOf('subcommand', ...SLOT_STATES, token('STABLE'))]),
+  change('saveconfig', 2, 'Writes the state of the cluster to its file.', plainOrder('saveconfig')),
+  change('set-config-epoch', 3, 'Sets the epoch of a new node.', epochOrder, { arguments: [integer('config-epoch')] }),
+  change('setslot', -4, 'Begins, ends or cancels the move of a slot.', setSlotOrder, {
+    arguments: [SLOT, oneOf('subcommand', ...SLOT_STATES, token('STABLE'))],
+  }),
 ];
 
 const OF_RAFT: CommandSpec[] = [
-  refused('failover', -2, [optional(oneOf('options', token('FORCE'), token('TAKEOVER')))], {
-    summary: 'With Raft: makes this node the leader.',
-    session: withRaft(takeOver, unsupported('failover')),
-  }),
-  refused('forget', 3, [NODE_ID], {
-    summary: 'With Raft: removes a member from the group.',
-    session: withRaft(forgetMember, unsupported('forget')),
-  }),
   command('raft-join', 'skein 0.1.0', 2, ['admin', 'noscript', 'loading', 'stale'], [], {
     summary: 'With Raft: tells a new node what it needs to join the group.',
     complexity: 'O(1)',
@@ -188,7 +207,7 @@ function helpLines({ name, summary, arguments: parts = [] }: CommandSpec): strin
   return [[name.toUpperCase(), ...parts.map((part) => `<${part.name}>`)].join(' '), `    ${summary}`];
 }
 
-const HELP = helpCommand('CLUSTER', '5.0.0', 'cluster', [], [...REPORTS, ...OF_RAFT].flatMap(helpLines));
+const HELP = helpCommand('CLUSTER', '5.0.0', 'cluster', [], [...REPORTS, ...OF_BUS, ...OF_RAFT].flatMap(helpLines));
 
 /** These commands prevent redirects. With cluster-ports every node serves every key, so they have nothing to change. */
 function redirectOption(
@@ -212,7 +231,7 @@ export const CLUSTER_COMMANDS: CommandSpec[] = [
   container('cluster', 'cluster', '3.0.0', 'Container of commands about the cluster.', [
     ...REPORTS,
     ...OF_RAFT,
-    ...REFUSED,
+    ...OF_BUS,
     { ...HELP, session: inCluster(HELP.session!) },
   ]),
   redirectOption('asking', ['fast'], 'Allows the next command on a slot that is being imported.', askNext),

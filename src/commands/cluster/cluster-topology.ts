@@ -19,18 +19,19 @@ export function inCluster(handler: SessionHandler): SessionHandler {
   return (session, args, reply) => (hasTopology(session) ? handler(session, args, reply) : reply.error(ERR.NO_CLUSTER));
 }
 
-function viewOf({ server, nodePort, laddr, isUnixSocket, isTls }: Session): TopologyView {
+export function viewOf({ server, nodePort, laddr, isUnixSocket, isTls }: Session): TopologyView {
   const setting = 'cluster-preferred-endpoint-type';
   const { raft, settings } = server;
   const topology =
     raft === null ? server.topology.read()! : raftTopology(raft, mainPort(settings), settings.flag('tls-cluster'));
-  return new TopologyView(topology, {
+  const viewer = {
     // tools need a line with `myself` on the main port, too
     node: nodePort in topology.nodes ? nodePort : 0,
     ip: isUnixSocket ? '127.0.0.1' : laddr.replace(/^\[|\]?:\d+$/g, ''),
     isTls,
     endpointType: enumWord(setting, server.settings.number(setting)),
-  });
+  };
+  return new TopologyView(topology, viewer, server.bus?.figures);
 }
 
 export function clusterSlots(session: Session, _args: Args, reply: ReplyWriter): void {
@@ -48,6 +49,10 @@ export function clusterNodes(session: Session, _args: Args, reply: ReplyWriter):
 
 export function clusterInfo(session: Session, _args: Args, reply: ReplyWriter): void {
   reply.verbatim(viewOf(session).infoText(), 'txt');
+}
+
+export function clusterLinks(session: Session, _args: Args, reply: ReplyWriter): void {
+  viewOf(session).replyLinks(reply);
 }
 
 export function clusterMyId(session: Session, _args: Args, reply: ReplyWriter): void {

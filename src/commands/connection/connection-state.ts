@@ -2,7 +2,7 @@
 
 import { DEFAULT_USER } from '../../acl/users.ts';
 import { CLIENT_FLAG } from '../../admin/client-records.ts';
-import { redirectsByMoved } from '../../admin/settings-raft.ts';
+import { sendsRedirects } from '../../admin/cluster-mode.ts';
 import { REDIS_VERSION } from '../../admin/version.ts';
 import { authenticate, WRONG_PASSWORD } from '../../command-api/authentication.ts';
 import { ERR } from '../../command-api/errors.ts';
@@ -113,7 +113,7 @@ function replyHello(session: Session, reply: ReplyWriter): void {
   reply.bulkText('id');
   reply.integer(session.id);
   reply.bulkText('mode');
-  reply.bulkText(session.nodePort < 0 && !redirectsByMoved(session.server.settings) ? 'standalone' : 'cluster');
+  reply.bulkText(session.nodePort < 0 && !sendsRedirects(session.server.settings) ? 'standalone' : 'cluster');
   reply.bulkText('role');
   reply.bulkText('master');
   reply.bulkText('modules');

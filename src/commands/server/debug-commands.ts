@@ -2,6 +2,7 @@
 
 import type { CommandSpec, DataHandler, FlagName, SessionHandler } from '../../command-api/spec.ts';
 import { keysFrom, oneKey } from '../../command-api/spec-parts.ts';
+import { debugClusterLink, debugDropPackets } from '../cluster/cluster-changes.ts';
 import {
   debug,
   debugChangeReplId,
@@ -71,6 +72,8 @@ export const DEBUG_COMMANDS: CommandSpec[] = [
       own('loadaof', (session) => debugReload(session, true)),
       own('shuffle-clients', (session) => session.server.control.ask(session, { kind: 'shuffle-clients' })),
       own('move-shard', debugMoveShard),
+      own('clusterlink', debugClusterLink),
+      own('drop-cluster-packet-filter', debugDropPackets),
       own('protocol', debugProtocol),
       own('replicate', debugReplicate),
       own('change-repl-id', debugChangeReplId),

@@ -79,12 +79,12 @@ export function memoryStats(session: Session, _args: Args, reply: ReplyWriter): 
   const head: [name: string, value: number, isRatio?: boolean][] = [
     ['peak.allocated', peak],
     ['total.allocated', used],
-    // as in INFO: only data counts; this version has no cluster
+    // as in INFO: only data counts
     ['startup.allocated', 0],
     ['replication.backlog', session.server.replication.keptBytes().backlog],
     ['clients.slaves', session.server.replication.keptBytes().replicas],
     ['clients.normal', figures.clients],
-    ['cluster.links', 0],
+    ['cluster.links', session.server.bus?.unsentBytes ?? 0],
     ['aof.buffer', figures.journals],
     ['lua.caches', scriptBytes],
     ['functions.caches', libraryBytes],

@@ -32,6 +32,7 @@ export function psync(session: Session, args: Args, reply: ReplyWriter): void {
 /** The master hands its role over to this replica, and becomes its replica. Returns an error or null. */
 function becomeMaster({ server }: Session, id: string): string | null {
   const { replication, settings, control } = server;
+  if (server.bus) return 'ERR PSYNC FAILOVER not allowed in cluster mode.';
   if (!replication.follows) return "ERR PSYNC FAILOVER can't be sent to a master.";
   if (id !== replication.id) return 'ERR PSYNC FAILOVER replid must match my replid.';
   settings.change(() => new Map([['replicaof', '']]));

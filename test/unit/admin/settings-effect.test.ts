@@ -5,10 +5,10 @@ import { SETTINGS } from '../../../src/admin/settings-table.ts';
 
 const ROOT = new URL('../../../', import.meta.url);
 /** The tables, which name every setting. */
-const TABLES = /admin\/settings-(memory|network|own|persistence|process|replication|tls)\.ts$/;
+const TABLES = /admin\/settings-(cluster|memory|network|own|persistence|process|replication|tls)\.ts$/;
 
 /** Code names them, but does not act on them. */
-const ONLY_NAMED = ['daemonize', 'cluster-enabled'];
+const ONLY_NAMED = ['daemonize'];
 
 const code = ['src', 'workers']
   .flatMap((folder) => readdirSync(new URL(folder, ROOT), { recursive: true }).map((name) => `${folder}/${name}`))

@@ -176,7 +176,6 @@ describe('loadSettings', () => {
   });
 
   test.each([
-    ['cluster-enabled yes', 'cluster'],
     ['socket-mark-id 7', 'marks'],
     ['aof-timestamp-enabled yes', 'times'],
   ])('%s stops the start with one line that names file and line', (line, missing) => {
@@ -190,13 +189,13 @@ describe('loadSettings', () => {
     const harmless = [
       'cluster-enabled no\ntls-port 0\ntls-cluster no\ntls-replication no\nreplicaof no one',
       'min-slaves-to-write 0\nmin-replicas-max-lag 5\nmasterauth x\ntls-cert-file /x',
-      'cluster-enabled yes\ncluster-enabled no',
+      'aof-timestamp-enabled yes\naof-timestamp-enabled no',
     ];
     for (const text of harmless) {
       const { withoutEffect } = loadSettings(['/a'], world({ '/a': text }));
       expect(withoutEffect.filter((name) => !/^masterauth|^tls-cert|max-lag$/.test(name))).toEqual([]);
     }
-    expect(() => loadSettings(['/a', '--cluster-enabled', 'no'], world({ '/a': 'cluster-enabled yes' }))).not.toThrow();
+    expect(() => loadSettings(['/a', '--socket-mark-id', '0'], world({ '/a': 'socket-mark-id 1' }))).not.toThrow();
   });
 
   test('users are lines, each name once', () => {

@@ -1,0 +1,13 @@
+/** What a client's command asks of the cluster thread. */
+import type { BusCommand } from './bus/bus-types.ts';
+
+/** DEBUG CLUSTERLINK KILL and DEBUG DROP-CLUSTER-PACKET-FILTER. */
+export type LinkOrder = { name: 'kill-link'; node: string; direction: string } | { name: 'drop-packets'; type: number };
+
+/** The acceptor adds `hasKeys`, because the answer must hold until the command is done. */
+type WithoutKeys<T> = T extends unknown ? Omit<T, 'hasKeys'> : never;
+
+export type BusOrder = WithoutKeys<BusCommand> | LinkOrder;
+
+/** The bus port is the port for clients plus this, unless a setting or CLUSTER MEET names another. */
+export const BUS_PORT_DISTANCE = 10_000;

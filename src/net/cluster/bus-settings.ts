@@ -1,0 +1,64 @@
+/** The settings and addresses of the bus. */
+import { isIP, SocketAddress } from 'node:net';
+import type { SettingsStore } from '../../admin/settings-store.ts';
+import type { BusSettings } from '../../cluster/bus/bus-types.ts';
+import type { Address } from '../../cluster/bus/packet.ts';
+import { BUS_PORT_DISTANCE } from '../../cluster/bus-orders.ts';
+import { clientPortSetting } from '../raft/node/own-address.ts';
+
+const MOST_PORT = 65535;
+/** cluster-announce-ip takes any text. This much of it fits into a packet and a line of nodes.conf. */
+const ANNOUNCED_IP = /^[\w.:%-]{0,45}/;
+
+export function busPort(settings: SettingsStore): number {
+  return settings.number('cluster-port') || settings.number(clientPortSetting(settings)) + BUS_PORT_DISTANCE;
+}
+
+/** Why these settings make no cluster node, or null. */
+export function clusterConflict(settings: SettingsStore): string | null {
+  if (settings.text('replicaof') !== '')
+    return 'replicaof directive not allowed in cluster mode: use CLUSTER REPLICATE';
+  if (settings.flag('cluster-ports')) return 'The settings cluster-enabled and cluster-ports exclude each other';
+  if (settings.number(clientPortSetting(settings)) === 0)
+    return 'Cluster mode needs port, or tls-port with tls-cluster yes';
+  return isPort(busPort(settings)) ? null : 'The port is too high for the default of cluster-port. Set cluster-port.';
+}
+
+/** `openPort`: where the bus listens. It stays when CONFIG SET changes `port`. */
+export function busSettings(settings: SettingsStore, openPort: number): BusSettings {
+  return {
+    nodeTimeoutMs: settings.number('cluster-node-timeout'),
+    replicaValidityFactor: settings.number('cluster-replica-validity-factor'),
+    replicaPingMs: settings.number('repl-ping-replica-period') * 1000,
+    migrationBarrier: settings.number('cluster-migration-barrier'),
+    allowsReplicaMigration: settings.flag('cluster-allow-replica-migration'),
+    requiresFullCoverage: settings.flag('cluster-require-full-coverage'),
+    neverFailsOver: settings.flag('cluster-replica-no-failover'),
+    address: {
+      ip: ANNOUNCED_IP.exec(settings.text('cluster-announce-ip'))![0],
+      port: settings.number('cluster-announce-port') || settings.number('port'),
+      tlsPort: settings.number('cluster-announce-tls-port') || settings.number('tls-port'),
+      busPort: settings.number('cluster-announce-bus-port') || openPort,
+    },
+    hostname: settings.text('cluster-announce-hostname'),
+    humanName: settings.text('cluster-announce-human-nodename'),
+  };
+}
+
+/** As the setting replicaof. */
+export function replicationAddress(settings: SettingsStore, { ip, port, tlsPort }: Address): string {
+  return `${ip || '?'} ${settings.flag('tls-replication') ? tlsPort || port : port || tlsPort}`;
+}
+
+export function isPort(number: number): boolean {
+  return number > 0 && number <= MOST_PORT;
+}
+
+/** The address of CLUSTER MEET, written as sockets report it. Null: it is invalid. */
+export function checkedAddress(address: Address): Address | null {
+  const version = isIP(address.ip);
+  if (version === 0 || address.ip.includes('%')) return null;
+  if (!isPort(address.port || address.tlsPort) || !isPort(address.busPort)) return null;
+  const family = version === 4 ? 'ipv4' : 'ipv6';
+  return { ...address, ip: new SocketAddress({ address: address.ip, family }).address };
+}

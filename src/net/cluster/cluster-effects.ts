@@ -1,0 +1,65 @@
+/** What the decisions of the bus do to this server: its role, the pause of a manual failover, and the keys of lost slots. */
+import type { Address } from '../../cluster/bus/packet.ts';
+import type { SlotRange } from '../../cluster/topology.ts';
+import { pause } from '../../env/pauses.ts';
+import { FAILOVER } from '../../replication/replication-memory.ts';
+import { STATE } from '../../shard/shared-memory.ts';
+import type { Acceptor } from '../acceptor.ts';
+import { replicationAddress } from './bus-settings.ts';
+
+const LOAD_POLL_MS = 10;
+
+export class ClusterEffects {
+  /** Resolves when the keys of all slots that were lost so far are gone. */
+  keysDropped: Promise<unknown> = Promise.resolve();
+  private readonly acceptor: Acceptor;
+
+  constructor(acceptor: Acceptor) {
+    this.acceptor = acceptor;
+  }
+
+  follow(master: Address): Promise<void> {
+    return this.setMaster(replicationAddress(this.acceptor.settings, master));
+  }
+
+  async promote(dropsData: boolean): Promise<void> {
+    // the old data is gone, so the snapshot that is being loaded is all that this node has
+    while ((this.acceptor.access.stateBits() & STATE.loading) !== 0) await pause(LOAD_POLL_MS);
+    await this.setMaster('');
+    if (!dropsData) return;
+    this.dropKeys('all');
+    await this.keysDropped;
+  }
+
+  private async setMaster(address: string): Promise<void> {
+    const { settings, stream, role, replicaWatch, host } = this.acceptor;
+    if (address === settings.text('replicaof')) return;
+    stream.link.reset();
+    settings.change(() => new Map([['replicaof', address]]));
+    await role.follow();
+    await replicaWatch.countGoodReplicas(host.clock.wallMs());
+  }
+
+  /** Runs beside later outputs: a new slot table must not wait for millions of keys. */
+  dropKeys(slots: SlotRange[] | 'all'): void {
+    const { supervisor } = this.acceptor;
+    this.keysDropped = this.keysDropped.then(() => {
+      const done = supervisor.next(0, 'slots-dropped');
+      supervisor.send(0, { kind: 'drop-slots', slots });
+      return done;
+    });
+  }
+
+  /** Returns the offset at which the stream stands still. */
+  async pauseWrites(): Promise<number> {
+    const { stream, clientPause } = this.acceptor;
+    stream.failover = FAILOVER.waiting;
+    await clientPause.hold(this);
+    return stream.headNow();
+  }
+
+  resumeWrites(): void {
+    this.acceptor.stream.failover = FAILOVER.none;
+    this.acceptor.clientPause.release(this);
+  }
+}

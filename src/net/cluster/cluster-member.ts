@@ -1,0 +1,186 @@
+/**
+ * Cluster mode as the acceptor sees it: starts the cluster thread, passes commands to it, and runs its local outputs.
+ *
+ * Invariant: outputs run one after the other. So the role changes between the right two slot tables, and a reply follows its effects.
+ */
+import { dirname, resolve } from 'node:path';
+import { Worker } from 'node:worker_threads';
+import { SharedJson } from '../../../native-free-shm/shared-json.ts';
+import type { BusReply, BusView, ClusterConfig, LocalOutput } from '../../cluster/bus/bus-types.ts';
+import { rangesOf } from '../../cluster/bus/slot-ranges.ts';
+import type { BusOrder } from '../../cluster/bus-orders.ts';
+import { busTopology } from '../../cluster/bus-topology.ts';
+import type { SlotRange, TopologyTable } from '../../cluster/topology.ts';
+import { placeOf } from '../../data-set/data-directory.ts';
+import { claimFolder } from '../../data-set/folder-claim.ts';
+import { databaseWithKeys, slotsWithKeys } from '../../shard/held-slots.ts';
+import { underAllLatchesSoon } from '../../threads/all-latches.ts';
+import { threadUrl } from '../../threads/module-url.ts';
+import type { Acceptor } from '../acceptor.ts';
+import { clusterConflict, replicationAddress } from './bus-settings.ts';
+import { ClusterEffects } from './cluster-effects.ts';
+import type {
+  ClusterThreadData,
+  FromClusterThread,
+  NumberedCommand,
+  ToClusterThread,
+} from './cluster-thread-messages.ts';
+import { readNodesFile } from './nodes-file.ts';
+import { commandOf, dependsOnKeys, slotsAtRisk } from './order-keys.ts';
+
+export class ClusterMember {
+  /** As the workers see it. `open` sets it. */
+  view!: BusView;
+  readonly effects: ClusterEffects;
+  private readonly acceptor: Acceptor;
+  private readonly topology: TopologyTable;
+  private readonly thread: Worker;
+  private readonly opened = Promise.withResolvers<BusView>();
+  private readonly started = Promise.withResolvers<void>();
+  private readonly listeners: ((view: BusView) => void)[] = [];
+  private readonly waiting = new Map<number, (reply: BusReply) => void>();
+  private outputs = Promise.resolve();
+  private requests = 0;
+
+  /** Ends the server if it cannot be a node. */
+  constructor(acceptor: Acceptor) {
+    const { settings, startup, memory, supervisor } = acceptor;
+    this.acceptor = acceptor;
+    this.effects = new ClusterEffects(acceptor);
+    this.topology = new SharedJson(memory.topology);
+    const conflict = clusterConflict(settings);
+    if (conflict !== null) startup.fatal(conflict);
+    const path = resolve(placeOf(settings).parent, settings.path('cluster-config-file'));
+    const workerData: ClusterThreadData = { memory, path, config: this.claimAndRead(path) };
+    this.thread = new Worker(threadUrl('cluster'), { name: 'skein-cluster', trackUnmanagedFds: false, workerData });
+    supervisor.watch(this.thread, 'the cluster thread', () => false);
+    this.thread.on('message', (message: FromClusterThread) => this.onMessage(message));
+  }
+
+  private claimAndRead(path: string): ClusterConfig | null {
+    const { settings, startup, host } = this.acceptor;
+    let problem = 'it is already used by a different node. Choose another cluster-config-file.';
+    try {
+      if (claimFolder({ ...placeOf(settings), parent: dirname(path), folder: path }, host) === null)
+        return readNodesFile(path, settings.flag('tls-cluster'));
+    } catch (error) {
+      problem = (error as Error).message;
+    }
+    return startup.fatal(`The cluster config file ${path} cannot be used: ${problem}`);
+  }
+
+  /** Before the data is loaded. A replica must know its role by then, to continue in its master's stream. */
+  async open(): Promise<void> {
+    const { settings } = this.acceptor;
+    this.publish({ ...(await this.opened.promise), isUp: false });
+    const { nodes } = this.view;
+    const master = nodes.find(({ id }) => id === nodes[0].master);
+    if (master === undefined) return;
+    const address = replicationAddress(settings, master);
+    settings.change(() => new Map([['replicaof', address]]));
+  }
+
+  /** The data is loaded: the node joins the bus. */
+  async start(): Promise<void> {
+    const { access, startup } = this.acceptor;
+    let db = -1;
+    let slots: SlotRange[] = [];
+    await underAllLatchesSoon(access, () => {
+      db = databaseWithKeys(access);
+      slots = rangesOf(slotsWithKeys(access));
+    });
+    if (db > 0)
+      startup.fatal(`You can't have keys in a DB different than DB 0 when in Cluster mode: DB ${db} has some`);
+    await this.send([{ name: 'adopt-slots', slots }]);
+    this.started.resolve();
+  }
+
+  onView(listener: (view: BusView) => void): void {
+    this.listeners.push(listener);
+  }
+
+  // ---- commands
+
+  /** Resolves when the change is on disk and the workers see it. */
+  async command(order: BusOrder): Promise<BusReply> {
+    return (await this.run([order]))[0];
+  }
+
+  /** The commands of a client, several after EXEC. Returns their replies: RESP in latin1. */
+  async answer(orders: readonly BusOrder[]): Promise<string[]> {
+    return (await this.run(orders)).map(respOf);
+  }
+
+  /** Resolves when CLUSTER NODES shows the addresses that CONFIG SET has stored. */
+  async followSettings(): Promise<void> {
+    // the start reads the settings anyway
+    if (this.requests > 0) await this.command({ name: 'saveconfig' });
+  }
+
+  private async run(orders: readonly BusOrder[]): Promise<BusReply[]> {
+    const { access } = this.acceptor;
+    await this.started.promise;
+    if (orders.some(dependsOnKeys)) await this.effects.keysDropped;
+    const held = orders.flatMap((order) => slotsAtRisk(order, this.view));
+    if (held.length > 0) access.slotTable!.holdWrites(held);
+    const commands: NumberedCommand['command'][] = [];
+    for (const order of orders) commands.push(await commandOf(order, access));
+    const replies = await this.send(commands);
+    if (held.length > 0) access.slotTable!.releaseWrites(held);
+    return replies;
+  }
+
+  private send(list: readonly NumberedCommand['command'][]): Promise<BusReply[]> {
+    const commands = list.map((command) => ({ request: ++this.requests, command }));
+    this.post({ type: 'commands', commands });
+    return Promise.all(commands.map(({ request }) => new Promise<BusReply>((done) => this.waiting.set(request, done))));
+  }
+
+  private post(message: ToClusterThread): void {
+    this.thread.postMessage(message);
+  }
+
+  // ---- outputs
+
+  private onMessage(message: FromClusterThread): void {
+    const { log, startup, host } = this.acceptor;
+    if (message.type === 'log') log.line(message.level, message.text);
+    else if (message.type === 'fatal') startup.fatalPort(message.text);
+    else if (message.type === 'open') this.opened.resolve(message.view);
+    else host.watch((this.outputs = this.outputs.then(() => this.carryOut(message))));
+  }
+
+  private async carryOut(output: LocalOutput): Promise<void> {
+    const { effects } = this;
+    switch (output.type) {
+      case 'view':
+        return this.publish(output.view);
+      case 'follow':
+        return effects.follow(output.address);
+      case 'promote':
+        return effects.promote(output.dropsData);
+      case 'drop-keys':
+        return effects.dropKeys(output.slots);
+      case 'pause':
+        return this.post({ type: 'paused', pause: output.pause, offset: await effects.pauseWrites() });
+      case 'resume':
+        return effects.resumeWrites();
+      case 'reply':
+        this.waiting.get(output.request)!(output.reply);
+        this.waiting.delete(output.request);
+    }
+  }
+
+  private publish(view: BusView): void {
+    this.view = view;
+    // first, because a client that has read `cluster_state:ok` must be served
+    this.acceptor.access.slotTable!.publish(view);
+    if (!this.topology.write(busTopology(view))) throw new Error('the topology table is full');
+    for (const listener of this.listeners) listener(view);
+  }
+}
+
+function respOf(reply: BusReply): string {
+  if ('error' in reply) return `-${reply.error.replace(/[\r\n]/g, ' ')}\r\n`;
+  return 'status' in reply ? `+${reply.status}\r\n` : `:${reply.integer}\r\n`;
+}

@@ -1,0 +1,29 @@
+/** Between the acceptor and the cluster thread. */
+import type { BusCommand, BusOutput, BusView, ClusterConfig, LocalOutput } from '../../cluster/bus/bus-types.ts';
+import type { LinkOrder } from '../../cluster/bus-orders.ts';
+import type { ProcessMemory } from '../process-memory.ts';
+
+export interface ClusterThreadData {
+  readonly memory: ProcessMemory;
+  /** Of nodes.conf. */
+  readonly path: string;
+  /** Null: the node is new. */
+  readonly config: ClusterConfig | null;
+}
+
+export interface NumberedCommand {
+  readonly request: number;
+  readonly command: BusCommand | LinkOrder;
+}
+
+export type ToClusterThread =
+  /** No packet comes between them. The first ones start the bus. */
+  { type: 'commands'; commands: NumberedCommand[] } | { type: 'paused'; pause: number; offset: number };
+
+export type FromClusterThread =
+  | LocalOutput
+  | Extract<BusOutput, { type: 'log' }>
+  /** The thread has its port. */
+  | { type: 'open'; view: BusView }
+  /** The node cannot go on, and it is no bug. */
+  | { type: 'fatal'; text: string };

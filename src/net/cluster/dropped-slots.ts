@@ -1,0 +1,41 @@
+/** On worker 0: deletes data that the node no longer has a right to. Journal, replicas and watching clients see it as commands. */
+import { hasSlot, slotsIn } from '../../cluster/bus/slot-ranges.ts';
+import type { SlotRange } from '../../cluster/topology.ts';
+import { DONE } from '../../dispatch/executor.ts';
+import { pause } from '../../env/pauses.ts';
+import { Args } from '../../resp/args.ts';
+import { PROCESS_BITS, STATE } from '../../shard/shared-memory.ts';
+import { deleteSlotKeys } from '../migrate/slot-deletion.ts';
+import type { WorkerThread } from '../worker-thread.ts';
+
+const HOLDING_BITS = STATE.loading | STATE.shuttingDown | STATE.snapshotFull;
+const RETRY_MS = 1;
+
+export async function dropSlots(worker: WorkerThread, slots: SlotRange[] | 'all'): Promise<void> {
+  const isForeign = (slot: number) => !hasSlot(worker.access.slotTable!.layout()!.nodes[0].slots as SlotRange[], slot);
+  if (slots === 'all') await flush(worker);
+  else await deleteSlotKeys(worker, slotsIn(slots), isForeign);
+  worker.control.send({ kind: 'slots-dropped' });
+}
+
+async function flush(worker: WorkerThread): Promise<void> {
+  for (const args of [Args.of('FLUSHALL'), Args.of('FUNCTION', 'FLUSH')])
+    while (!tryCommand(worker, args)) await pause(RETRY_MS);
+  worker.durability.drainAll();
+  worker.dispatcher.publish();
+}
+
+function tryCommand(worker: WorkerThread, args: Args): boolean {
+  const { executor, access, reply } = worker;
+  const command = executor.commands.lookupOwn(args)!;
+  executor.gateBits = access.stateBits() & PROCESS_BITS;
+  if ((executor.gateBits & HOLDING_BITS) !== 0) return false;
+  worker.readClock();
+  const mark = reply.mark();
+  executor.ctx.session = null;
+  executor.router.route(command, args, 0);
+  const outcome = executor.execute(command, args, reply, 0, true);
+  reply.rewind(mark);
+  executor.batch.clear();
+  return outcome === DONE;
+}

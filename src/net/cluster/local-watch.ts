@@ -1,0 +1,83 @@
+/** What the cluster thread sees of the rest of its process. It reads shared memory and takes no latch. */
+import { StallWatch } from '../../../native-free-shm/stall-watch.ts';
+import type { SettingsStore } from '../../admin/settings-store.ts';
+import type { LocalFacts, NodeRecord } from '../../cluster/bus/bus-types.ts';
+import { systemClock } from '../../env/clock.ts';
+import { LINK } from '../../replication/replication-memory.ts';
+import { StreamLog } from '../../replication/stream-log.ts';
+import { ShardAccess } from '../../shard/shard-access.ts';
+import { ACCEPTOR, FIRST_WORKER, LOADING_BITS, STATE } from '../../shard/shared-memory.ts';
+import type { ProcessMemory } from '../process-memory.ts';
+import { replicationAddress } from './bus-settings.ts';
+
+/** A resting worker beats once a second, and may wait for a core. */
+const SHORTEST_STALL_MS = 2000;
+const NO_DATA = { offset: 0, masterSilenceMs: Number.POSITIVE_INFINITY };
+
+export class LocalWatch {
+  /** Only for reading, so it needs no thread number of its own. */
+  readonly access: ShardAccess;
+  private readonly settings: SettingsStore;
+  private readonly stream: StreamLog;
+  private readonly stalls: StallWatch;
+  private readonly warn: (text: string) => void;
+  private isStuck = false;
+  private master: string | null = null;
+  /** The replica has moved to a master of other slots, and still has the data of `history`. So it must not replace that master. */
+  private move: { address: string; history: string } | null = null;
+
+  constructor(memory: ProcessMemory, settings: SettingsStore, warn: (text: string) => void) {
+    const { latches, heartbeats, owners } = (this.access = new ShardAccess(memory.shared, ACCEPTOR, ACCEPTOR));
+    this.settings = settings;
+    this.stream = new StreamLog(memory.replication, () => {});
+    this.stalls = new StallWatch(latches, heartbeats, (thread) => owners.isRunning(thread - FIRST_WORKER));
+    this.warn = warn;
+  }
+
+  /** The core has chosen a master, or none. */
+  noteMaster(master: string | null, nodes: readonly NodeRecord[]): void {
+    const [before, next] = [this.master, master].map((wanted) => nodes.find(({ id }) => id === wanted));
+    const moves = next !== undefined && (this.move !== null || (before ?? nodes[0]).groupId !== next.groupId);
+    this.move = moves ? { address: replicationAddress(this.settings, next), history: this.stream.id } : null;
+    this.master = master;
+  }
+
+  facts(): LocalFacts {
+    const bits = this.access.stateBits();
+    const isLoading = (bits & LOADING_BITS) !== 0;
+    this.checkThreads(isLoading);
+    // the final snapshot may take minutes, and a replica can serve meanwhile
+    const isStuck = this.isStuck || (bits & STATE.shuttingDown) !== 0;
+    if (this.master === null) return { isStuck, offset: this.stream.headNow(), masterSilenceMs: 0 };
+    return { isStuck, ...(isLoading || !this.hasDataOfMaster() ? NO_DATA : this.replicaFacts()) };
+  }
+
+  private checkThreads(isLoading: boolean): void {
+    const limitMs = Math.max(this.settings.number('cluster-node-timeout') / 2, SHORTEST_STALL_MS);
+    this.stalls.check(systemClock.steadyMs());
+    const isStuck = !isLoading && this.stalls.stalledFor(limitMs) !== 0;
+    if (isStuck && !this.isStuck)
+      this.warn(
+        `A thread has kept clients waiting for ${limitMs} ms. This node is silent on the cluster bus meanwhile.`,
+      );
+    this.isStuck = isStuck;
+  }
+
+  private hasDataOfMaster(): boolean {
+    const { move, stream, settings } = this;
+    const isFollowing = move !== null && settings.text('replicaof') === move.address;
+    if (isFollowing && (stream.link.state === LINK.connected || stream.id !== move.history)) this.move = null;
+    return stream.follows && this.move === null;
+  }
+
+  private replicaFacts(): Omit<LocalFacts, 'isStuck'> {
+    const { link } = this.stream;
+    const { state } = link;
+    const { inputMs, downMs } = link.figures();
+    const heardMs = state === LINK.connected ? inputMs : downMs;
+    return {
+      offset: state === LINK.syncing ? 0 : this.stream.headNow(),
+      masterSilenceMs: heardMs === 0 ? Number.POSITIVE_INFINITY : Date.now() - heardMs,
+    };
+  }
+}
