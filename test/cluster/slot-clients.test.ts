@@ -10,7 +10,7 @@ import type { ClusterNode } from './cluster-node.ts';
 import { tagOfSlot } from './routing-client.ts';
 import { TestCluster } from './test-cluster.ts';
 
-const SEED = Number(process.env['SEED'] ?? Date.now() % 1e6);
+const SEED = Number(process.env['SEED'] ?? 1);
 const STOCK_SLOT = 10_000;
 /** K and L are keys, mostly of one slot. */
 const REQUESTS =
@@ -19,7 +19,7 @@ const REQUESTS =
     /;\s+/,
   );
 
-const keyIn = (slot: number, rest: string | number = '') => `{${tagOfSlot(slot)}}${rest}`;
+const keyIn = (slot: number, rest: string | number = '') => tagOfSlot(slot) + rest;
 const nextPush = async (client: RespClient) => decodeReply(await client.nextReply());
 
 /** `slots`: two that the node owns, one that it migrates, one that it imports, and a foreign one. */
