@@ -32,7 +32,7 @@ import type { RingTransport } from './ring-transport.ts';
 import { flagsWithScript } from './script-flags.ts';
 import type { Scripts } from './scripts.ts';
 import { routeError, SEVERAL_SHARDS } from './shard-router.ts';
-import { HELD, OPEN, REFUSED, type SlotGate } from './slots/slot-gate.ts';
+import { HELD, OPEN, REFUSED, RUNS, type SlotGate } from './slots/slot-gate.ts';
 import { execRefused, type Transactions } from './transactions.ts';
 
 /** A command requests priority after this number of failed attempts. */
@@ -230,18 +230,18 @@ export class WaitingCommands {
     const verdict = gate.admit(session!, command, args);
     if (verdict === REFUSED) return REDIRECTED;
     if (verdict !== OPEN) return this.run(item, bits, verdict === HELD);
-    let isAdmitted = true;
+    let byKeys: number = RUNS;
     executor.guard = () => {
       // a script that starts again has used the gate for its commands
       gate.keys.locate(session!, command, args);
       // without that latch the request uses no key: it names only channels, or fails
-      if (executor.ctx.holds(gate.keys.shard))
-        isAdmitted = gate.admitsKeys(session!, command, args, executor.enterShards());
-      return isAdmitted;
+      if (executor.ctx.holds(gate.keys.shard)) byKeys = gate.admitKeys(session!, command, args, executor.enterShards());
+      return byKeys === RUNS;
     };
     const outcome = this.run(item, bits, false);
     executor.guard = null;
-    return isAdmitted ? outcome : REDIRECTED;
+    if (byKeys === RUNS) return outcome;
+    return byKeys === HELD ? BUSY : REDIRECTED;
   }
 
   /** Passes the gate and runs the command; an outcome of `Executor.execute`. `isHeld`: its slot makes it wait. */

@@ -35,7 +35,8 @@ function randomPipeline(slots: number[]): string[][] {
   return Array.from({ length: 3000 }, () => {
     const slot = choice.one(slots);
     if (choice.chance(0.8)) return [request(slot)];
-    return [['MULTI'], request(slot), request(slot), ['EXEC']];
+    // in EXEC, Redis takes a shard channel for a missing key
+    return [['MULTI'], request(slot), request(slot), ['EXEC']].filter(([name]) => name !== 'SPUBLISH');
   }).flat();
 }
 

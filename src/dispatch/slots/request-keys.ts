@@ -14,6 +14,8 @@ type Visitor = (buf: Buffer, start: number, end: number, command: Command) => vo
 export interface Presence {
   hasPresent: boolean;
   hasMissing: boolean;
+  /** MIGRATE has locked one of the keys. */
+  hasLocked: boolean;
   /** The request names different keys. */
   hasSeveral: boolean;
 }
@@ -55,12 +57,13 @@ export class RequestKeys {
   /** After `locate`, under the latch of `shard`. It changes nothing: an expired key counts as missing, and stays. */
   presence(session: Session, request: Command, args: Args, nowMs: number): Presence {
     const ks = this.executor.ctx.spaces[this.shard];
-    const presence = { hasPresent: false, hasMissing: false, hasSeveral: false };
+    const presence = { hasPresent: false, hasMissing: false, hasLocked: false, hasSeveral: false };
     let first: Buffer | undefined;
     this.visitRequest(session, request, args, (buf, start, end, command) => {
       if (namesChannels(command)) return;
       first ??= buf.subarray(start, end);
       presence.hasSeveral ||= first.compare(buf, start, end) !== 0;
+      presence.hasLocked ||= this.executor.locks.isLocked(buf, start, end);
       const entry = ks.find(0, ks.hasher.hash(buf, start, end), buf, start, end);
       if (entry !== 0 && (ks.deadlineOf(entry) < 0 || ks.deadlineOf(entry) > nowMs)) presence.hasPresent = true;
       else presence.hasMissing = true;

@@ -38,7 +38,7 @@ export class ScriptSlots {
     if (verdict === REFUSED) return WHILE_DOWN.get(gate.error) ?? NOT_LOCAL;
     const isHere =
       verdict === OPEN
-        ? this.latch(gate.keys.shard) && gate.admitsKeys(session, command, args, nowMs)
+        ? this.latch(gate.keys.shard) && gate.admitKeys(session, command, args, nowMs) === RUNS
         : verdict === RUNS;
     if (!isHere) return NOT_LOCAL;
     const { slot } = gate.keys;

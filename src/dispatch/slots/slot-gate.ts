@@ -20,9 +20,9 @@ import { redirection, SLOT_ERROR } from './slot-errors.ts';
 export const RUNS = 0;
 /** `error` has the reply. */
 export const REFUSED = 1;
-/** The request waits until its slot is released. */
+/** The request waits until its slot is released, or its keys have moved. */
 export const HELD = 2;
-/** The request runs only if `admitsKeys` agrees under its latch. */
+/** The request runs only if `admitKeys` agrees under its latch. */
 export const OPEN = 3;
 
 const FREE_READS = FREE.reads;
@@ -144,21 +144,23 @@ export class SlotGate {
     if (!latch.acquireSpin(SPIN_MICROS)) return OPEN;
     ctx.held[0] = this.keys.shard;
     ctx.heldCount = 1;
-    const isAdmitted = this.admitsKeys(session, command, args, this.executor.enterShards());
+    const verdict = this.admitKeys(session, command, args, this.executor.enterShards());
     latch.release();
-    return isAdmitted ? OPEN : REFUSED;
+    return verdict === REFUSED ? REFUSED : OPEN;
   }
 
-  /** After the verdict OPEN, under the latch of the slot's shard. False: `error` has the reply. */
-  admitsKeys(session: Session, command: Command, args: Args, nowMs: number): boolean {
+  /** After the verdict OPEN, under the latch of the slot's shard. Returns another verdict. */
+  admitKeys(session: Session, command: Command, args: Args, nowMs: number): number {
     const { slot, shard } = this.keys;
-    const { hasPresent, hasMissing, hasSeveral } = this.keys.presence(session, command, args, nowMs);
+    const { hasPresent, hasMissing, hasLocked, hasSeveral } = this.keys.presence(session, command, args, nowMs);
     const target = this.view.owners.targets.get(slot);
-    if (!hasMissing || (target === undefined && !hasSeveral)) return true;
+    if (!hasMissing || (target === undefined && !hasSeveral)) return RUNS;
+    // a key may expire or be evicted while its copy travels. After ASK the client could overtake the copy, which would then undo its write
+    if (hasLocked) return HELD;
     this.error = target === undefined || hasPresent ? SLOT_ERROR.tryAgain : redirection('ASK', slot, target, session);
     // ASK shows that the key has left. If a crash brought it back, it would hide the client's write on the target
     this.executor.batch.touch(shard);
-    return false;
+    return REFUSED;
   }
 
   private refuseMoved(session: Session, slot: number): number {

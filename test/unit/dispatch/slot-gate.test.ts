@@ -114,6 +114,18 @@ test('a key that expires while its command waits counts as gone', () => {
   expect(settled()).toBe(ASK);
 });
 
+test('a key that expires during its MIGRATE gets ASK only after the copy has arrived', () => {
+  const interest = rig.workers[1].blocked.queues[SHARD].table;
+  send(client, 'PEXPIRE a 10');
+  table.publish(MIGRATING);
+  const lock = interest.lock(Buffer.from('a'));
+  rig.nowMs += 10;
+  send(client, 'SET a 2');
+  expect(settled()).toBeNull();
+  interest.unlock(lock);
+  expect(settled()).toBe(ASK);
+});
+
 test('a key that is not loaded yet does not count as gone', () => {
   table.publish(MIGRATING);
   rig.outside.setState(STATE.loading, true);
