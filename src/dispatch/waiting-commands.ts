@@ -211,8 +211,8 @@ export class WaitingCommands {
   }
 
   private endBuild({ build }: WaitingCommand): void {
-    const { cleanup, latches } = this.parts.server;
-    if (build?.hasStructure) cleanup.addInUnit(dropBuild(build, latches[build.ks.shard]));
+    const { server, executor } = this.parts;
+    if (build?.hasStructure) server.cleanup.addInUnit(dropBuild(build, executor.latching.latches[build.ks.shard]));
   }
 
   private abandon(item: WaitingCommand): void {

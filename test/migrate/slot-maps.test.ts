@@ -1,8 +1,8 @@
 /** A data set keeps its map of slots to shards, in cluster mode and outside. format-2 was written by a cluster node; never write it anew. */
-import { cpSync, mkdtempSync, readFileSync } from 'node:fs';
+import { cpSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, expect, test } from 'vitest';
+import { afterAll, expect, onTestFinished, test } from 'vitest';
 import type { RespClient } from '../server/resp-client.ts';
 import { SKEIN } from '../server/server-command.ts';
 import { ServerGroup, type ServerProcess } from '../server/server-process.ts';
@@ -27,6 +27,7 @@ async function renewAndCheck(client: RespClient): Promise<void> {
 
 test('a striped data set opens without cluster mode, but not with cluster-ports', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'skein-striped-'));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
   cpSync(join(import.meta.dirname, 'format-2'), join(folder, 'data'), { recursive: true });
   const server = await servers.start({ command: SKEIN, options: ALONE, folder });
   await renewAndCheck(await server.connect());
@@ -42,7 +43,7 @@ test('a new node makes a striped data set', async () => {
 test('a node opens a data set with ranges, and takes the slots of its keys', async () => {
   const alone = await servers.start({ command: SKEIN, options: ALONE });
   await (await alone.connect()).must('MSET', ...KEYS.flatMap((key) => [key, key]));
-  await alone.stop();
+  await alone.kill();
   const node = servers.add(await alone.restart({ options: NODE }));
   await renewAndCheck(await node.connect());
   expect(formatOf(node)).toBe('skein-data 1');

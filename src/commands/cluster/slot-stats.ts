@@ -95,13 +95,14 @@ function readOrder(args: Args, metrics: readonly string[]): Query | string {
   return query;
 }
 
-/** The port of a node shows the node's slots, the main port all. */
+/** The port of a node shows the node's slots, the main port all. A replica in a cluster shows those of its master. */
 function slotsOfNode({ server, nodePort }: Session, { first, last }: Query): number[] {
   const ranges = nodePort < 0 ? [[first, last]] : (server.topology.read()?.nodes[nodePort]?.slots ?? []);
   const slots = [];
   for (const [from, to] of ranges)
     for (let slot = Math.max(from, first); slot <= Math.min(to, last); slot++) slots.push(slot);
-  return slots;
+  const owners = server.slots?.owners;
+  return owners ? slots.filter((slot) => owners.isMine(slot) || owners.isReplicated(slot)) : slots;
 }
 
 function countKey(keys: Uint32Array, ks: Keyspace, h: number): void {

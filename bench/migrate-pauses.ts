@@ -1,0 +1,39 @@
+/** The longest GET at source and target while MIGRATE moves a large key: `node bench/migrate-pauses.ts [elements] [kinds …]`. */
+import { fill, KINDS, type Kind } from '../test/migrate/large-values.ts';
+import type { RespClient } from '../test/server/resp-client.ts';
+import { SKEIN, STOCK } from '../test/server/server-command.ts';
+import { ServerGroup } from '../test/server/server-process.ts';
+import { pauseFor } from '../test/server/wait-until.ts';
+
+const [elements = '1000000', ...named] = process.argv.slice(2);
+const kinds = named.length > 0 ? (named as Kind[]) : KINDS.filter((kind) => kind !== 'timedHash');
+
+async function longestMs(client: RespClient, goesOn: () => boolean): Promise<string> {
+  let longest = 0;
+  for (; goesOn(); await pauseFor(1)) {
+    const began = performance.now();
+    await client.must('GET', 'other');
+    longest = Math.max(longest, performance.now() - began);
+  }
+  return longest.toFixed(0);
+}
+
+for (const command of [SKEIN, STOCK]) {
+  const servers = new ServerGroup();
+  const start = { command, options: { 'enable-debug-command': 'yes' }, skeinOptions: { workers: 1, shards: 1 } };
+  const [source, target] = [await servers.start(start), await servers.start(start)];
+  const [mover, ...readers] = await Promise.all([source, source, target].map((server) => server.connect()));
+  for (const kind of kinds) {
+    await mover.must(...fill(kind, kind, Number(elements)));
+    const digest = String(await mover.must('DEBUG', 'DIGEST-VALUE', kind));
+    let tookMs = 0;
+    const pauses = Promise.all(readers.map((reader) => longestMs(reader, () => tookMs === 0)));
+    const began = performance.now();
+    await mover.must('MIGRATE', '127.0.0.1', target.port, kind, 0, 600_000);
+    tookMs = performance.now() - began;
+    const [here, there] = await pauses;
+    if (String(await readers[1].must('DEBUG', 'DIGEST-VALUE', kind)) !== digest) throw new Error(`the ${kind} differs`);
+    console.log(`${command.kind} ${kind}: ${tookMs.toFixed(0)} ms; longest GET ${here} ms at the source, ${there} ms at the target`);
+  }
+  await servers.removeAll();
+}
