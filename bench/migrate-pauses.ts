@@ -33,7 +33,9 @@ for (const command of [SKEIN, STOCK]) {
     tookMs = performance.now() - began;
     const [here, there] = await pauses;
     if (String(await readers[1].must('DEBUG', 'DIGEST-VALUE', kind)) !== digest) throw new Error(`the ${kind} differs`);
-    console.log(`${command.kind} ${kind}: ${tookMs.toFixed(0)} ms; longest GET ${here} ms at the source, ${there} ms at the target`);
+    console.log(
+      `${command.kind} ${kind}: ${tookMs.toFixed(0)} ms; longest GET ${here} ms at the source, ${there} ms at the target`,
+    );
   }
   await servers.removeAll();
 }

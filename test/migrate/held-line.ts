@@ -41,7 +41,10 @@ export class HeldLine {
   /** The target runs the commands, and the connection breaks instead of bringing the replies. */
   loseReplies(): void {
     const { source, target } = this.held!;
-    target.unpipe().once('data', () => source.destroy()).resume();
+    target
+      .unpipe()
+      .once('data', () => source.destroy())
+      .resume();
     this.release();
   }
 

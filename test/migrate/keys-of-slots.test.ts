@@ -19,7 +19,12 @@ let lastSlot = 0;
 beforeAll(async () => {
   const options = { 'repl-diskless-sync-delay': 0, 'cluster-allow-replica-migration': 'no' };
   const skeinOptions = { appendonly: 'yes', 'history-rule': ['*kept', '1h'] };
-  cluster = await TestCluster.start(servers, { masters: [SKEIN, SKEIN, STOCK], replicas: [STOCK], options, skeinOptions });
+  cluster = await TestCluster.start(servers, {
+    masters: [SKEIN, SKEIN, STOCK],
+    replicas: [STOCK],
+    options,
+    skeinOptions,
+  });
   [source, skein, stock, replica] = cluster.nodes;
 });
 afterAll(() => servers.removeAll());
@@ -93,7 +98,10 @@ test.each([0, 1])('a key and its history move together (%i)', async (named) => {
 
 test('a session of CLIENT ONCE moves with its slot', async () => {
   const key = tagOfSlot(++lastSlot);
-  const request = [['CLIENT', 'ONCE', key, 1], ['INCR', key]];
+  const request = [
+    ['CLIENT', 'ONCE', key, 1],
+    ['INCR', key],
+  ];
   await source.client.pipeline(request);
   await cluster.moveSlot(lastSlot, source, skein);
   expect(await skein.client.pipeline(request)).toEqual(['OK', 1]);
@@ -104,10 +112,13 @@ test('the keys of a lost slot leave the node, its replica and its journal', asyn
   for (const slot of [lost, kept])
     await source.must('MSET', ...Array.from({ length: 1000 }, (_, i) => [`${tagOfSlot(slot)}${i}`, i]).flat());
   await source.must('SET', `${tagOfSlot(lost)}kept`, 1);
-  const counts = (node: ClusterNode) => node.client.pipeline([lost, kept].map((slot) => ['CLUSTER', 'COUNTKEYSINSLOT', slot]));
+  const counts = (node: ClusterNode) =>
+    node.client.pipeline([lost, kept].map((slot) => ['CLUSTER', 'COUNTKEYSINSLOT', slot]));
   expect(await counts(source)).toEqual([1002, 1000]);
   expect(await source.must('CLUSTER', 'SLOT-STATS', 'SLOTSRANGE', kept, 16_383)).toHaveLength(5461 - kept);
-  expect(await source.must('CLUSTER', 'SLOT-STATS', 'ORDERBY', 'key-count', 'LIMIT', 1)).toEqual([[lost, ['key-count', 1002]]]);
+  expect(await source.must('CLUSTER', 'SLOT-STATS', 'ORDERBY', 'key-count', 'LIMIT', 1)).toEqual([
+    [lost, ['key-count', 1002]],
+  ]);
   await skein.must('CLUSTER', 'SETSLOT', lost, 'IMPORTING', source.id);
   await skein.must('CLUSTER', 'SETSLOT', lost, 'NODE', skein.id);
   await cluster.until('the deletion', async () => (await counts(source))[0] === 0);

@@ -2,7 +2,8 @@
 import type { Command } from '../server/resp-client.ts';
 
 const FAR_MS = 4_000_000_000_000;
-const loop = (body: string, after = ''): string => `local k = KEYS[1] for i = 1, ARGV[1] do redis.call(${body}) end ${after}`;
+const loop = (body: string, after = ''): string =>
+  `local k = KEYS[1] for i = 1, ARGV[1] do redis.call(${body}) end ${after}`;
 
 const SCRIPTS = {
   string: loop(`'APPEND', k, redis.sha1hex(i)`),

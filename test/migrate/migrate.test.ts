@@ -36,7 +36,15 @@ beforeEach(async () => {
 });
 afterAll(() => servers.removeAll());
 
-const migrate = (to: { port: number }, key: string, ...more: string[]): Command => ['MIGRATE', HOST, to.port, key, 0, LONG_MS, ...more];
+const migrate = (to: { port: number }, key: string, ...more: string[]): Command => [
+  'MIGRATE',
+  HOST,
+  to.port,
+  key,
+  0,
+  LONG_MS,
+  ...more,
+];
 const errorOf = (reply: Reply) => (reply instanceof ReplyError ? reply.message : reply);
 
 async function connect(): Promise<RespClient> {
@@ -74,8 +82,20 @@ test('replies and results are those of Redis', async () => {
     [...to, 'a', 0, 'x'],
     [...to, 'a', 99, LONG_MS, 'COPY'],
     [HOST, await freePort(), 'none', 0, LONG_MS],
-    ...[[], ['COPY'], ['x'], ['AUTH'], ['AUTH2', 'u'], ['KEYS', 'a'], ['AUTH2', 'default', 'keys']].map((more) => [...to, 'a', 0, LONG_MS, ...more]),
-    ...[['KEYS'], ['KEYS', 'a', 'none', 'busy', 'b'], ['REPLACE', 'KEYS', 'busy', 'a', 'a']].map((more) => [...to, '', 0, LONG_MS, ...more]),
+    ...[[], ['COPY'], ['x'], ['AUTH'], ['AUTH2', 'u'], ['KEYS', 'a'], ['AUTH2', 'default', 'keys']].map((more) => [
+      ...to,
+      'a',
+      0,
+      LONG_MS,
+      ...more,
+    ]),
+    ...[['KEYS'], ['KEYS', 'a', 'none', 'busy', 'b'], ['REPLACE', 'KEYS', 'busy', 'a', 'a']].map((more) => [
+      ...to,
+      '',
+      0,
+      LONG_MS,
+      ...more,
+    ]),
   ];
   for (const words of cases) {
     const seen = [];
@@ -94,7 +114,11 @@ test('replies and results are those of Redis', async () => {
 test.each(KINDS)('a large %s goes to Skein, to Redis, and back', async (kind) => {
   await here.must(...fill(kind, 'k', ELEMENTS));
   await here.must('EXPIRE', 'k', 10_000);
-  const looks: Command[] = [['DEBUG', 'DIGEST-VALUE', 'k'], ['XPENDING', 'k', 'g'], ['HPEXPIRETIME', 'k', 'FIELDS', 2, 7, 8]];
+  const looks: Command[] = [
+    ['DEBUG', 'DIGEST-VALUE', 'k'],
+    ['XPENDING', 'k', 'g'],
+    ['HPEXPIRETIME', 'k', 'FIELDS', 2, 7, 8],
+  ];
   const before = await here.pipeline(looks);
   await here.must(...migrate(target, 'k'));
   expect(await here.must('DBSIZE')).toBe(0);
@@ -113,7 +137,18 @@ test('a value arrives whole while other writes use up snapshot-memory', async ()
   await here.must('CONFIG', 'SET', 'snapshot-memory', 1);
   await here.must('SET', '{k}other', 0);
   const moved = (await connect()).must(...migrate(target, '{k}'));
-  await waitUntil('the move', async () => (await here.pipeline([['INCR', '{k}other'], ['EXISTS', '{k}']]))[1] === 0, LONG_MS, 0);
+  await waitUntil(
+    'the move',
+    async () =>
+      (
+        await here.pipeline([
+          ['INCR', '{k}other'],
+          ['EXISTS', '{k}'],
+        ])
+      )[1] === 0,
+    LONG_MS,
+    0,
+  );
   await moved;
   await here.must('CONFIG', 'SET', 'snapshot-memory', 0);
   expect(await there.must('DEBUG', 'DIGEST-VALUE', '{k}')).toEqual(digest);
@@ -130,7 +165,11 @@ const WRITERS: Record<string, Command[]> = {
   'script that publishes': [['EVAL', `redis.call('PUBLISH', 'c', 'm') ${SCRIPT}`, 0]],
   'script in a transaction': [['MULTI'], ['EVAL', SCRIPT, 0], ['EXEC']],
   'request with a number': [['CLIENT', 'ONCE', 's', 1], PUSH],
-  'copy from another database': [['SELECT', 1], ['EVAL', `redis.call('RPUSH', 'j', 'new')`, 0], ['COPY', 'j', 'k', 'DB', 0, 'REPLACE']],
+  'copy from another database': [
+    ['SELECT', 1],
+    ['EVAL', `redis.call('RPUSH', 'j', 'new')`, 0],
+    ['COPY', 'j', 'k', 'DB', 0, 'REPLACE'],
+  ],
 };
 
 test.each(Object.keys(WRITERS))('a %s waits for a moving key, and other commands go on', async (name) => {
@@ -176,15 +215,29 @@ test('after a failure the key stays, and can be written', async () => {
     expect(errorOf(await here.call(...migrate({ port }, 'k')))).toBe('IOERR error or timeout connecting to the client');
   // the RESTORE waits for the lock of this MIGRATE
   expect(errorOf(await here.call('MIGRATE', HOST, source.port, 'k', 0, 50))).toMatch(/^IOERR/);
-  expect(errorOf(await here.call('EVAL', 'redis.call(unpack(ARGV))', 0, ...migrate(target, 'k')))).toContain('not allowed from scripts');
+  expect(errorOf(await here.call('EVAL', 'redis.call(unpack(ARGV))', 0, ...migrate(target, 'k')))).toContain(
+    'not allowed from scripts',
+  );
   expect(await here.must(...PUSH)).toBe(2);
 });
 
 test('in a transaction the replies keep their order, and a later write of the key is refused', async () => {
   await here.must('MSET', 'a', 1, 'b', 2);
   await there.must('SET', 'b', 0);
-  const replies = await here.pipeline([['MULTI'], migrate(target, 'a'), ['INCR', 'a'], migrate(target, 'b'), ['INCR', 'c'], ['EXEC']]);
-  expect((replies[5] as Reply[]).map(errorOf)).toEqual(['OK', expect.stringMatching(/^TRYAGAIN/), expect.stringContaining('BUSYKEY'), 1]);
+  const replies = await here.pipeline([
+    ['MULTI'],
+    migrate(target, 'a'),
+    ['INCR', 'a'],
+    migrate(target, 'b'),
+    ['INCR', 'c'],
+    ['EXEC'],
+  ]);
+  expect((replies[5] as Reply[]).map(errorOf)).toEqual([
+    'OK',
+    expect.stringMatching(/^TRYAGAIN/),
+    expect.stringContaining('BUSYKEY'),
+    1,
+  ]);
   expect(await there.must('MGET', 'a', 'b')).toEqual(['1', '0']);
 });
 

@@ -14,7 +14,8 @@ const NODE = { ...ALONE, 'cluster-enabled': 'yes', 'cluster-require-full-coverag
 const servers = new ServerGroup();
 afterAll(() => servers.removeAll());
 
-const formatOf = ({ folder }: ServerProcess) => readFileSync(join(folder, 'data/skein.manifest'), 'latin1').split('\n')[0];
+const formatOf = ({ folder }: ServerProcess) =>
+  readFileSync(join(folder, 'data/skein.manifest'), 'latin1').split('\n')[0];
 
 /** Has the server write a new data set, and read it. */
 async function renewAndCheck(client: RespClient): Promise<void> {
@@ -33,7 +34,9 @@ test('a striped data set opens without cluster mode, but not with cluster-ports'
   await renewAndCheck(await server.connect());
   expect(formatOf(server)).toBe('skein-data 2');
   await server.stop();
-  await expect(server.restart({ options: { ...ALONE, 'cluster-ports': 'yes' } })).rejects.toThrow('made in cluster mode');
+  await expect(server.restart({ options: { ...ALONE, 'cluster-ports': 'yes' } })).rejects.toThrow(
+    'made in cluster mode',
+  );
 });
 
 test('a new node makes a striped data set', async () => {
