@@ -36,6 +36,8 @@ export interface ServerSettings {
   'feed-backlog-size'?: number | string;
   /** Addresses to listen on. A leading - makes an address optional. Default: 127.0.0.1. */
   bind?: string | readonly string[];
+  /** Local address for outgoing connections (replication, MIGRATE, the bus of a cluster or Raft group). Default: none. */
+  'bind-source-addr'?: string;
   /** TCP port. 0 = a free one. Default: 0. */
   port?: number;
   /** Length of the queue of new connections. The kernel has its own limit (net.core.somaxconn). Default: 511. */
@@ -284,42 +286,14 @@ export interface ServerSettings {
   'repl-diskless-load'?: 'disabled' | 'on-empty-db' | 'swapdb';
   /** If a command of the master or of an append-only file from Redis fails: ignore = log it, panic = end the server. Default: ignore. */
   'propagation-error-behavior'?: 'ignore' | 'panic' | 'panic-on-replicas';
-  /** Be a node of a Redis Cluster. Default: no. */
-  'cluster-enabled'?: boolean | 'yes' | 'no';
-  /** File in dir where the cluster keeps its state. Default: nodes.conf. */
-  'cluster-config-file'?: string;
-  /** Milliseconds of silence after which a node counts as failed. Default: 15000. */
-  'cluster-node-timeout'?: number;
-  /** Port of the cluster bus. 0 = port + 10000. Default: 0. */
-  'cluster-port'?: number;
-  /** How old the data of a replica may be when it is promoted. 0 = any age. Default: 10. */
-  'cluster-replica-validity-factor'?: number;
-  /** Replicas that a master keeps when one migrates to another master. Default: 1. */
-  'cluster-migration-barrier'?: number;
-  /** Let replicas migrate to masters without replicas. Default: yes. */
-  'cluster-allow-replica-migration'?: boolean | 'yes' | 'no';
-  /** Refuse commands while a slot has no master. Default: yes. */
-  'cluster-require-full-coverage'?: boolean | 'yes' | 'no';
-  /** Replicas never promote themselves. Default: no. */
-  'cluster-replica-no-failover'?: boolean | 'yes' | 'no';
-  /** Answer reads while the cluster is down. Default: no. */
-  'cluster-allow-reads-when-down'?: boolean | 'yes' | 'no';
-  /** Allow sharded pub/sub while the cluster is down. Default: yes. */
-  'cluster-allow-pubsubshard-when-down'?: boolean | 'yes' | 'no';
-  /** Limit for unsent data on a link of the bus. 0 = no limit. Default: 0. */
-  'cluster-link-sendbuf-limit'?: number | string;
   /** Address that clients and other nodes get for this server. Not set = the one to which they have connected. Default: none. */
   'cluster-announce-ip'?: string;
   /** Host name that CLUSTER names for the nodes. Default: none. */
   'cluster-announce-hostname'?: string;
-  /** Name of the node in logs. Default: none. */
-  'cluster-announce-human-nodename'?: string;
   /** The port by which clients reach `port`. With cluster-ports, CLUSTER names the ports after it. 0 = the real port. Default: 0. */
   'cluster-announce-port'?: number;
   /** As cluster-announce-port, for tls-port. Default: 0. */
   'cluster-announce-tls-port'?: number;
-  /** The port by which other nodes reach cluster-port or raft-port. 0 = the real port. Default: 0. */
-  'cluster-announce-bus-port'?: number;
   /** How CLUSTER SLOTS and SHARDS name the nodes. Default: ip. */
   'cluster-preferred-endpoint-type'?: 'ip' | 'hostname' | 'unknown-endpoint';
 }

@@ -8,6 +8,9 @@ import { SETTING_THEMES, type SettingName } from '../admin/settings-table.ts';
 import { fromByteString } from '../admin/settings-words.ts';
 import { isForRaft, settingsOf, WITHOUT_MEANING } from './server-options.ts';
 
+/** The other cluster settings need cluster mode, which an embedded server does not have. */
+const WITHOUT_BUS = /^cluster-(ports|slot-stats-enabled|preferred-endpoint-type|announce-(ip|hostname|port|tls-port))$/;
+
 const WIDTH = 120;
 const { values: defaults } = settingsOf({});
 
@@ -48,6 +51,7 @@ function describe(setting: Setting<SettingName>): string {
 
 /** Settings that do something here. All others are accepted, as in a configuration file. */
 function isOffered({ name, implemented, isHidden }: Setting): boolean {
+  if (name.startsWith('cluster-') && !WITHOUT_BUS.test(name)) return false;
   return implemented === true && isHidden !== true && !WITHOUT_MEANING.includes(name) && !isForRaft(name);
 }
 

@@ -72,6 +72,20 @@ test('a link to a node that reads nothing is closed at cluster-link-sendbuf-limi
   await links();
 });
 
+test.runIf(process.platform === 'linux')('links come from bind-source-addr', async () => {
+  const { promise: source, resolve } = Promise.withResolvers<string | undefined>();
+  const port = await freePort();
+  const listener = net.createServer((socket) => {
+    resolve(socket.remoteAddress);
+    socket.destroy();
+  });
+  listener.listen(port, HOST);
+  await node.must('CONFIG', 'SET', 'bind-source-addr', '127.0.0.7');
+  await node.must('CLUSTER', 'MEET', HOST, 1, port);
+  expect(await source).toBe('127.0.0.7');
+  listener.close();
+});
+
 test('with tls-cluster the bus needs a certificate, and each client gets the ports of its own kind', async () => {
   const secure = new TestCluster(servers, { options: { 'tls-cluster': 'yes', 'tls-replication': 'yes' } });
   const portsOf = async () => ({ ...(await tlsOptions()), 'cluster-port': await freePort() });

@@ -12,7 +12,7 @@ const LAST_SLOT = 16383;
 const MOST_SECONDS = 1_000_000;
 
 export function hotkeysStart({ server }: Session, args: Args, reply: ReplyWriter): void {
-  const options = readOptions(args);
+  const options = readOptions(args, server.settings.flag('cluster-enabled'));
   if (typeof options === 'string') return reply.error(options);
   if (server.hotKeys.isTracking) return reply.error('ERR hotkey tracking session already in progress');
   server.hotKeys.start(options);
@@ -20,7 +20,7 @@ export function hotkeysStart({ server }: Session, args: Args, reply: ReplyWriter
 }
 
 /** The options of HOTKEYS START, or the error. */
-function readOptions(args: Args): HotKeysOptions | string {
+function readOptions(args: Args, isCluster: boolean): HotKeysOptions | string {
   const options = { byTime: false, byTraffic: false, count: DEFAULT_COUNT, ratio: 1, durationMs: Infinity };
   if (args.count < 4 || !args.equalsIgnoreCase(2, 'metrics')) return 'ERR METRICS parameter is required';
   const metrics = numberAt(args, 3);
@@ -47,7 +47,7 @@ function readOptions(args: Args): HotKeysOptions | string {
       if (!(value >= 1 && value <= MOST_SECONDS)) return `ERR DURATION must be between 1 and ${MOST_SECONDS}`;
       options.durationMs = value * 1000;
     } else if (args.equalsIgnoreCase(i, 'slots')) {
-      return 'ERR SLOTS parameter cannot be used in non-cluster mode';
+      return `ERR SLOTS parameter ${isCluster ? 'is not supported' : 'cannot be used in non-cluster mode'}`;
     } else {
       return ERR.SYNTAX;
     }

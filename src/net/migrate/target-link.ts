@@ -2,6 +2,7 @@
 import net from 'node:net';
 import type { SettingsStore } from '../../admin/settings-store.ts';
 import type { Host, Timer } from '../../env/host.ts';
+import { outgoingAddress } from '../outgoing-address.ts';
 import { tlsLibrary } from '../tls-library.ts';
 import { readClientMaterial } from '../tls-material.ts';
 
@@ -55,7 +56,7 @@ export class TargetLink {
     const { host, settings } = thread;
     this.host = host;
     this.timeoutMs = timeoutMs;
-    const address = { host: name, port };
+    const address = outgoingAddress(settings, name, port);
     const onConnect = host.guard(() => {
       this.isConnected = true;
       this.writeNext();

@@ -1,6 +1,7 @@
 /** One connection to the master, and the bytes that it has brought. */
 import net from 'node:net';
 import { COUNTER } from '../../admin/server-counters.ts';
+import { outgoingAddress } from '../outgoing-address.ts';
 import { tlsLibrary } from '../tls-library.ts';
 import { readClientMaterial } from '../tls-material.ts';
 import { UnparsedInput } from '../unparsed-input.ts';
@@ -111,7 +112,7 @@ export class MasterSocket {
 
 function dial({ settings }: WorkerThread, master: string, onread: net.OnReadOpts): net.Socket {
   const [host, port] = master.split(' ');
-  const address = { host, port: Number(port), onread };
+  const address = { ...outgoingAddress(settings, host, Number(port)), onread };
   try {
     if (!settings.flag('tls-replication')) return net.connect(address);
     // as in Redis, the authority counts, not the name in the certificate
