@@ -14,6 +14,7 @@ const LEFT_OUT: Readonly<Record<string, string>> = {
   replicaof: 'would make a replica of stock',
   slaveof: 'the same',
   psync: 'makes a replica of the client',
+  migrate: 'connects to another server',
   lolwut: 'draws pictures',
   'acl|genpass': 'answers by chance',
   waitaof: 'is newer than stock',
