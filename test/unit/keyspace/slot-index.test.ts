@@ -30,7 +30,7 @@ function change(ks: Keyspace, choice: SeededChoice): void {
   else if (choice.chance(0.01)) ks.swap(0, 1);
   else if (h === 0 || choice.chance(0.2)) ks.setString(db, ...key, VALUE, 0, choice.between(0, 200), deadline, h);
   else if (choice.chance(0.3)) ks.remove(db, h);
-  else if (choice.chance(0.3)) ks.setDeadline(db, h, deadline);
+  else if (choice.chance(0.4)) ks.setDeadline(db, h, deadline);
   else if (ks.find(0, ...other) === 0) ks.rename(db, h, 0, ...other);
   else ks.resizeString(db, key[0], h, choice.between(0, 5000));
 }
