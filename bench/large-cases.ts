@@ -106,6 +106,8 @@ export const WITHOUT_CASE: Readonly<Record<string, string>> = {
   evalsha_ro: ITS_SCRIPT,
   fcall: ITS_SCRIPT,
   fcall_ro: ITS_SCRIPT,
+  migrate: 'needs a second server: bench/migrate-pauses.ts',
+  'restore-asking': 'has the handler of RESTORE',
   pfdebug: 'looks at one HyperLogLog, which has a bounded size',
   pfselftest: 'does the same work each time',
   auth: 'there is one user with one password',

@@ -201,6 +201,7 @@ export function countsFromNow(name: string, args: Args): boolean {
     case 'getex':
       return hasOption(args, 2, 'ex') || hasOption(args, 2, 'px');
     case 'restore':
+    case 'restore-asking':
       return !hasOption(args, 4, 'absttl');
   }
   return false;

@@ -55,6 +55,7 @@ const REDIS_7_2: Readonly<Record<string, readonly string[]>> = {
   setex: ['deprecated_since', 'doc_flags', 'replaced_by'],
   psetex: ['deprecated_since', 'doc_flags', 'replaced_by'],
   getset: ['replaced_by'],
+  migrate: ['arguments'],
   mset: ['arguments'],
   msetnx: ['arguments'],
   hset: ['arguments'],

@@ -22,6 +22,7 @@ const REASONS: Readonly<Record<string, string>> = {
   SCAN: 'is a step of its own, which compares whole scans',
   DUMP: 'the contents that a run leaves are carried from each server to the other with DUMP and RESTORE',
   RESTORE: 'the same',
+  MIGRATE: 'needs a target: test/migrate compares it with Redis',
   WAIT: 'needs replicas',
   PFSELFTEST: 'changes nothing and answers OK',
 };

@@ -147,7 +147,7 @@ describe('commands that hand out what they take away', () => {
     const takes = ({ flags }: KeySpec): boolean => flags.includes('access') && flags.includes('delete');
     const takers = COMMANDS.byId.filter(({ spec: { keys } }) => keys.length > 0 && keys.every(takes));
     // these answer only whether they did it
-    const silent = ['move', 'delex', 'delifeq'];
+    const silent = ['move', 'migrate', 'delex', 'delifeq'];
     // what one consumer gets no other will
     const expected = [...takers.filter(({ fullName }) => !silent.includes(fullName)), COMMANDS.byName('xreadgroup')!];
     const names = (commands: readonly Command[]) => commands.map(({ fullName }) => fullName).sort();

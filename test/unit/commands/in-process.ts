@@ -421,11 +421,25 @@ export class InProcess {
     this.timing.refresh();
     this.unsaid.beforeCommand();
     this.dispatcher.dispatch(session, this.args);
+    if (session.parked && COMMANDS.byId[session.lastCommand]?.payloadArg > 0) this.finishSteps(session);
     if (session.lastCommand >= 0) this.unsaid.afterCommand(COMMANDS.byId[session.lastCommand], this.args);
     this.executor.batch.clear();
     const out = this.reply.buf.subarray(start, this.reply.pos);
     this.reply.rewind(start);
     return out;
+  }
+
+  /** RESTORE reads a long payload over several iterations of the event loop. */
+  private finishSteps(session: Session): void {
+    const { peer } = session;
+    const complete = (bytes: Buffer): void => {
+      this.reply.raw(bytes, 0, bytes.length);
+      session.parked = false;
+    };
+    session.peer = { ...peer!, complete };
+    while (session.parked) this.dispatcher.poll();
+    session.peer = peer;
+    session.server.cleanup.work();
   }
 
   /** What was journalled since the last call, one record a line: `<shard> <db> WORD WORD …`. */
