@@ -140,8 +140,7 @@ export function copy(ctx: CommandContext, args: Args, reply: ReplyWriter): void 
       return reply.error(ERR.SYNTAX);
     }
   }
-  if (dbTo !== 0 && ctx.slots !== null)
-    return reply.error('ERR Copying to another database is not allowed in cluster mode');
+  if (dbTo !== 0 && ctx.slots !== null) return reply.error(ERR.DB_INDEX);
   if (dbTo === ctx.db && sameBytes(args, 1, 2)) return reply.error(SAME_OBJECT);
   const h = ctx.findRead(1);
   if (h === 0) return reply.integer(0);
