@@ -24,7 +24,9 @@ export class BusInvariants {
 
   check(node: BusNode, output: BusOutput): void {
     if (output.type === 'send') this.checkPacket(node, output.packet);
-    else if (output.type === 'view') {
+    else if (output.type === 'save' && output.config.nodes[0].id === node.disk?.nodes[0].id) {
+      if (output.config.lastVoteEpoch < node.disk.lastVoteEpoch) violate(node, 'saves a lower lastVoteEpoch');
+    } else if (output.type === 'view') {
       const { slots } = output.view.nodes[0];
       if (slots.length > 0 && node.following !== null) violate(node, 'serves slots as a replica');
       if (subtract(slots, node.disk?.nodes[0].slots ?? []).length > 0) violate(node, 'serves slots that are not saved');

@@ -1,0 +1,68 @@
+/** Each fault breaks one rule of the cluster bus in the product's source, and the simulation must notice it. */
+import { execFile } from 'node:child_process';
+import { join } from 'node:path';
+import { expect, test } from 'vitest';
+import { type Plant, planted } from './planted-server.ts';
+
+const ELECTIONS = 'src/cluster/bus/elections.ts';
+const VIEW = 'src/cluster/bus/bus-view.ts';
+
+const FAULTS: readonly (Plant & { name: string; finding: RegExp })[] = [
+  {
+    name: 'a vote leaves before the save',
+    file: ELECTIONS,
+    text: "state.afterSave({ type: 'vote', candidate, epoch });",
+    replacement: 'state.changed(); sendVote(state, candidate, epoch);',
+    finding: /votes in epoch \d+ before the save/,
+  },
+  {
+    name: 'a restart forgets the current epoch',
+    file: VIEW,
+    text: 'state.currentEpoch = config.currentEpoch;',
+    replacement: '',
+    finding: /lets its current epoch fall to \d/,
+  },
+  {
+    name: 'a restart forgets the last vote',
+    file: VIEW,
+    text: 'state.lastVoteEpoch = config.lastVoteEpoch;',
+    replacement: '',
+    finding: /saves a lower lastVoteEpoch/,
+  },
+  {
+    name: 'a master votes for each candidate',
+    file: ELECTIONS,
+    text: 'epoch <= state.lastVoteEpoch',
+    replacement: 'false',
+    finding: /votes twice in epoch \d/,
+  },
+  {
+    name: 'one vote wins',
+    file: ELECTIONS,
+    text: 'election.votes.size < state.quorum()',
+    replacement: 'election.votes.size < 1',
+    finding: /second owner of a slot in epoch \d/,
+  },
+  {
+    name: 'a node serves slots before the save',
+    file: VIEW,
+    text: 'own.slots = subtract(own.slots, gained);',
+    replacement: '',
+    finding: /\d serves slots/,
+  },
+  {
+    name: 'equal epochs stay',
+    file: 'src/cluster/bus/slot-claims.ts',
+    text: 'resolveCollision(state, sender, header.epoch);',
+    replacement: '',
+    finding: /no agreement after healing: \w/,
+  },
+];
+
+test.each(FAULTS)('$name', async (fault) => {
+  const { nodeOptions, env } = planted([fault]);
+  const args = [...nodeOptions, join(import.meta.dirname, '../cluster/simulation/simulate-bus.ts')];
+  const options = { env: { ...process.env, ...env, BUS_SEED: '1', BUS_SEEDS: '1000' }, timeout: 200_000 };
+  const errors = await new Promise((done) => execFile(process.execPath, args, options, (_, __, text) => done(text)));
+  expect(errors).toMatch(fault.finding);
+});
