@@ -5,6 +5,8 @@
  */
 import { LINK } from './replication-memory.ts';
 
+/** The Int32 word behind the state. */
+const DATA_DROPPED = 1;
 /** Float64 words behind the state. */
 const DOWN_MS = 1;
 const INPUT_MS = 2;
@@ -51,6 +53,15 @@ export class LinkState {
   moveTo(next: number): boolean {
     const { state } = this;
     return state !== LINK.none && Atomics.compareExchange(this.i32, 0, state, next) === state;
+  }
+
+  /** A full sync has dropped the old data, and has not brought the new data. */
+  get isDataDropped(): boolean {
+    return Atomics.load(this.i32, DATA_DROPPED) !== 0;
+  }
+
+  set isDataDropped(isDropped: boolean) {
+    Atomics.store(this.i32, DATA_DROPPED, Number(isDropped));
   }
 
   noteDown(nowMs: number): void {

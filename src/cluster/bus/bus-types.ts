@@ -125,7 +125,7 @@ export type BusOutput =
   | { type: 'log'; level: 'verbose' | 'notice' | 'warning'; text: string }
   | LocalOutput;
 
-/** The driver finishes each of these before it begins the next. The other outputs need not wait for them. */
+/** The driver runs these in order. Only `pause` and `drop-keys` may end after the next one has begun. */
 export type LocalOutput =
   | { type: 'view'; view: BusView }
   /** Replicate this master. It comes at the start, too, and when the master's address changes. */

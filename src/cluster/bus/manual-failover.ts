@@ -42,8 +42,9 @@ export function onPauseRequest(state: BusState, replica: KnownNode): void {
 
 export function onPaused(state: BusState, id: number, offset: number): void {
   if (state.pause?.id !== id) return;
+  if (state.now > state.pause.startedAt + ATTEMPT_MS) return;
   state.pause.offset = offset;
-  tendManualFailover(state);
+  sendNews(state, [state.pause.replica]);
 }
 
 export function tendManualFailover(state: BusState): void {
@@ -54,7 +55,9 @@ export function tendManualFailover(state: BusState): void {
     state.pause = state.manualFailover = null;
   } else if (pause !== null && pause.offset !== null) {
     // A later attempt must not rely on a pause that ends before it does.
-    if (now > pause.startedAt + ATTEMPT_MS) pause.offset = null;
-    else sendNews(state, [pause.replica]);
+    const isLate = now > pause.startedAt + ATTEMPT_MS;
+    // The stream can still grow: by a message that needs no latch, or by the keys of a lost slot.
+    pause.offset = isLate ? null : Math.max(pause.offset, state.facts.offset);
+    sendNews(state, [pause.replica]);
   }
 }

@@ -3,7 +3,7 @@ import type { Address } from '../../cluster/bus/packet.ts';
 import type { SlotRange } from '../../cluster/topology.ts';
 import { pause } from '../../env/pauses.ts';
 import { FAILOVER } from '../../replication/replication-memory.ts';
-import { STATE } from '../../shard/shared-memory.ts';
+import { LOADING_BITS } from '../../shard/shared-memory.ts';
 import type { Acceptor } from '../acceptor.ts';
 import { replicationAddress } from './bus-settings.ts';
 
@@ -23,8 +23,8 @@ export class ClusterEffects {
   }
 
   async promote(dropsData: boolean): Promise<void> {
-    // the old data is gone, so the snapshot that is being loaded is all that this node has
-    while ((this.acceptor.access.stateBits() & STATE.loading) !== 0) await pause(LOAD_POLL_MS);
+    // a snapshot that is being loaded would replace the first writes of this master
+    while ((this.acceptor.access.stateBits() & LOADING_BITS) !== 0) await pause(LOAD_POLL_MS);
     await this.setMaster('');
     if (!dropsData) return;
     this.dropKeys('all');
@@ -55,6 +55,8 @@ export class ClusterEffects {
     const { stream, clientPause } = this.acceptor;
     stream.failover = FAILOVER.waiting;
     await clientPause.hold(this);
+    // these deletions go on in a pause, and the next master would keep the rest of the keys
+    await this.keysDropped;
     return stream.headNow();
   }
 

@@ -6,7 +6,7 @@
 import { dirname, resolve } from 'node:path';
 import { Worker } from 'node:worker_threads';
 import { SharedJson } from '../../../native-free-shm/shared-json.ts';
-import type { BusReply, BusView, ClusterConfig, LocalOutput } from '../../cluster/bus/bus-types.ts';
+import type { BusReply, BusView, ClusterConfig } from '../../cluster/bus/bus-types.ts';
 import { rangesOf } from '../../cluster/bus/slot-ranges.ts';
 import type { BusOrder } from '../../cluster/bus-orders.ts';
 import { busTopology } from '../../cluster/bus-topology.ts';
@@ -20,6 +20,7 @@ import type { Acceptor } from '../acceptor.ts';
 import { clusterConflict, replicationAddress } from './bus-settings.ts';
 import { ClusterEffects } from './cluster-effects.ts';
 import type {
+  AcceptorTask,
   ClusterThreadData,
   FromClusterThread,
   NumberedCommand,
@@ -150,11 +151,13 @@ export class ClusterMember {
     else host.watch((this.outputs = this.outputs.then(() => this.carryOut(message))));
   }
 
-  private async carryOut(output: LocalOutput): Promise<void> {
+  private async carryOut(output: AcceptorTask): Promise<void> {
     const { effects } = this;
     switch (output.type) {
       case 'view':
-        return this.publish(output.view);
+        this.publish(output.view);
+        if (output.held.length > 0) this.acceptor.access.slotTable!.releaseCommands(output.held);
+        return;
       case 'follow':
         return effects.follow(output.address);
       case 'promote':
@@ -162,7 +165,10 @@ export class ClusterMember {
       case 'drop-keys':
         return effects.dropKeys(output.slots);
       case 'pause':
-        return this.post({ type: 'paused', pause: output.pause, offset: await effects.pauseWrites() });
+        // a slow command can delay the pause, and later views must not wait for that
+        return this.acceptor.host.watch(
+          effects.pauseWrites().then((offset) => this.post({ type: 'paused', pause: output.pause, offset })),
+        );
       case 'resume':
         return effects.resumeWrites();
       case 'reply':

@@ -1,6 +1,7 @@
 /** Between the acceptor and the cluster thread. */
 import type { BusCommand, BusOutput, BusView, ClusterConfig, LocalOutput } from '../../cluster/bus/bus-types.ts';
 import type { LinkOrder } from '../../cluster/bus-orders.ts';
+import type { SlotRange } from '../../cluster/topology.ts';
 import type { ProcessMemory } from '../process-memory.ts';
 
 export interface ClusterThreadData {
@@ -20,8 +21,11 @@ export type ToClusterThread =
   /** No packet comes between them. The first ones start the bus. */
   { type: 'commands'; commands: NumberedCommand[] } | { type: 'paused'; pause: number; offset: number };
 
+/** Commands wait in the slots `held` until the acceptor has published the view and released them. */
+export type AcceptorTask = Exclude<LocalOutput, { type: 'view' }> | { type: 'view'; view: BusView; held: SlotRange[] };
+
 export type FromClusterThread =
-  | LocalOutput
+  | AcceptorTask
   | Extract<BusOutput, { type: 'log' }>
   /** The thread has its port. */
   | { type: 'open'; view: BusView }

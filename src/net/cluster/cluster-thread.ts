@@ -2,11 +2,13 @@
 import type { MessagePort } from 'node:worker_threads';
 import { SettingsStore } from '../../admin/settings-store.ts';
 import { createBus, step, tickDelayMs } from '../../cluster/bus/bus-core.ts';
-import type { BusEvent, BusOutput, BusReply, ClusterConfig, LinkId } from '../../cluster/bus/bus-types.ts';
+import type { BusEvent, BusOutput, BusReply, BusView, ClusterConfig, LinkId } from '../../cluster/bus/bus-types.ts';
 import { peerOfLink, viewOf } from '../../cluster/bus/bus-view.ts';
 import type { Publication } from '../../cluster/bus/packet.ts';
+import { subtract, union } from '../../cluster/bus/slot-ranges.ts';
 import type { LinkOrder } from '../../cluster/bus-orders.ts';
 import { type BusFigures, BusStatus } from '../../cluster/bus-status.ts';
+import type { SlotRange } from '../../cluster/topology.ts';
 import { systemClock } from '../../env/clock.ts';
 import { quickRandom32 } from '../../env/random.ts';
 import { BusMessages } from '../../pubsub/bus-messages.ts';
@@ -34,6 +36,8 @@ export class ClusterThread implements SocketOwner {
   private readonly messages: BusMessages;
   /** See `BusStatus.expectsLinkKill`. */
   private readonly heldPublications: Publication[] = [];
+  /** By the last view. */
+  private served: SlotRange[] = [];
   private timer: NodeJS.Timeout | undefined;
   private tickAtMs = Number.POSITIVE_INFINITY;
 
@@ -152,12 +156,24 @@ export class ClusterThread implements SocketOwner {
         return this.log(output.level, output.text);
       case 'view':
         this.publishFigures();
-        break;
+        return this.post({ ...output, held: this.holdChangedSlots(output.view) });
       case 'follow':
       case 'promote':
         this.watch.noteMaster(output.type === 'follow' ? output.node : null, viewOf(this.state).nodes);
     }
     this.post(output);
+  }
+
+  /**
+   * The acceptor may publish the view much later, and other nodes act on it at once. By the old view a lost slot would take writes that
+   * are then deleted, and a gained slot would send clients back to the node that has sent them here.
+   */
+  private holdChangedSlots({ isUp, nodes }: BusView): SlotRange[] {
+    const served = isUp ? nodes[0].slots : [];
+    const changed = union(subtract(served, this.served), subtract(this.served, served));
+    this.served = served;
+    if (changed.length > 0) this.watch.access.slotTable!.holdCommands(changed);
+    return changed;
   }
 
   /** A node that cannot store its votes and epochs must not take part. */

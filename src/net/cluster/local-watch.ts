@@ -22,7 +22,8 @@ export class LocalWatch {
   private readonly stalls: StallWatch;
   private readonly warn: (text: string) => void;
   private isStuck = false;
-  private master: string | null = null;
+  /** The group of its master when it began to follow; that master may have joined another one since. Null: this node is a master. */
+  private group: string | null = null;
   /** The replica has moved to a master of other slots, and still has the data of `history`. So it must not replace that master. */
   private move: { address: string; history: string } | null = null;
 
@@ -36,10 +37,10 @@ export class LocalWatch {
 
   /** The core has chosen a master, or none. */
   noteMaster(master: string | null, nodes: readonly NodeRecord[]): void {
-    const [before, next] = [this.master, master].map((wanted) => nodes.find(({ id }) => id === wanted));
-    const moves = next !== undefined && (this.move !== null || (before ?? nodes[0]).groupId !== next.groupId);
+    const next = nodes.find(({ id }) => id === master);
+    const moves = next !== undefined && (this.move !== null || (this.group ?? next.groupId) !== next.groupId);
     this.move = moves ? { address: replicationAddress(this.settings, next), history: this.stream.id } : null;
-    this.master = master;
+    this.group = next?.groupId ?? null;
   }
 
   facts(): LocalFacts {
@@ -48,7 +49,7 @@ export class LocalWatch {
     this.checkThreads(isLoading);
     // the final snapshot may take minutes, and a replica can serve meanwhile
     const isStuck = this.isStuck || (bits & STATE.shuttingDown) !== 0;
-    if (this.master === null) return { isStuck, offset: this.stream.headNow(), masterSilenceMs: 0 };
+    if (this.group === null) return { isStuck, offset: this.stream.headNow(), masterSilenceMs: 0 };
     return { isStuck, ...(isLoading || !this.hasDataOfMaster() ? NO_DATA : this.replicaFacts()) };
   }
 
@@ -67,7 +68,7 @@ export class LocalWatch {
     const { move, stream, settings } = this;
     const isFollowing = move !== null && settings.text('replicaof') === move.address;
     if (isFollowing && (stream.link.state === LINK.connected || stream.id !== move.history)) this.move = null;
-    return stream.follows && this.move === null;
+    return stream.follows && this.move === null && !stream.link.isDataDropped;
   }
 
   private replicaFacts(): Omit<LocalFacts, 'isStuck'> {

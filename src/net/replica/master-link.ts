@@ -190,6 +190,7 @@ export class MasterLink {
     }
     control.log('Successful partial resynchronization with master.');
     replication.continueAs(start.id);
+    replication.link.isDataDropped = false;
     this.goOnline();
   }
 

@@ -76,14 +76,16 @@ export class SyncRun {
   }
 
   private async replaceData(): Promise<SyncFailure | null> {
-    const { access, log } = this.acceptor;
+    const { access, log, stream } = this.acceptor;
     if (!this.order.keepsOld) {
       log.line('notice', 'MASTER <-> REPLICA sync: Flushing old data');
+      stream.link.isDataDropped = true;
       await this.swap({ place: { id: newHistoryId(), offset: 0, db: 0 }, libraries: [], journals: [] });
     }
     log.line('notice', 'MASTER <-> REPLICA sync: Loading DB in memory');
     const failure = await this.loadAndSwap();
     if (failure !== null) await this.undo();
+    else stream.link.isDataDropped = false;
     await underAllLatchesSoon(access, () => {
       recountByRules(access);
       access.setState(LOADING_BITS, false);

@@ -34,7 +34,9 @@ export class BusCluster {
   }
 
   trace(line: string): void {
-    this.print?.(`${this.time.nowMs.toFixed()} ${this.nodes.reduce((text, { id, ip }) => text.replaceAll(id, ip), line)}`);
+    this.print?.(
+      `${this.time.nowMs.toFixed()} ${this.nodes.reduce((text, { id, ip }) => text.replaceAll(id, ip), line)}`,
+    );
   }
 
   newIp(): string {

@@ -1,6 +1,15 @@
 /** The real core with a simulated driver: a disk, a clock, and data that is only an offset. */
 import { type BusState, createBus, step, tickDelayMs } from '../../../src/cluster/bus/bus-core.ts';
-import type { BusCommand, BusEvent, BusOutput, BusReply, BusSettings, BusView, ClusterConfig, LinkId } from '../../../src/cluster/bus/bus-types.ts';
+import type {
+  BusCommand,
+  BusEvent,
+  BusOutput,
+  BusReply,
+  BusSettings,
+  BusView,
+  ClusterConfig,
+  LinkId,
+} from '../../../src/cluster/bus/bus-types.ts';
 import { formatNodesConf, parseNodesConf } from '../../../src/cluster/bus/nodes-conf.ts';
 import type { BusCluster } from './bus-cluster.ts';
 import type { LinkEnd } from './bus-network.ts';

@@ -7,7 +7,16 @@ import { disagreement } from './bus-invariants.ts';
 const FAULT_MS = 30_000;
 const CALM_MS = 30_000;
 /** Masters and replicas. */
-const SHAPES = [[1, 2], [2, 2], [3, 1], [3, 2], [3, 3], [3, 4], [3, 4], [4, 5]];
+const SHAPES = [
+  [1, 2],
+  [2, 2],
+  [3, 1],
+  [3, 2],
+  [3, 3],
+  [3, 4],
+  [3, 4],
+  [4, 5],
+];
 
 /** Shows that the runs reach what they are meant to check. */
 export class BusCoverage {

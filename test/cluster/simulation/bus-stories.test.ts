@@ -122,6 +122,7 @@ describe('manual failover', () => {
     cluster.run(replica, { name: 'failover', mode: 'default' });
     time.pass(2000);
     expect([a.takesWrites, replica.takesWrites]).toEqual([false, false]);
+    a.offset++; // a message that was published before the pause
     const ofMaster = watch(a);
     replica.lags = false;
     cluster.until('the roles are swapped', () => a.following === replica);
@@ -203,7 +204,7 @@ describe('slots', () => {
 
   test.each([true, false])('a master without slots becomes a replica if migration is allowed: %s', (allows) => {
     const { cluster, a, b, replica } = formed(3, { allowsReplicaMigration: allows });
-    expect(cluster.run(b, { name: 'take-slots', slots: a.slots, node: a.id, epoch: 50, mostEpoch: 51 })).toEqual(OK);
+    expect(cluster.run(b, { name: 'take-slots', slots: a.slots, node: a.id, epoch: 50 })).toEqual(OK);
     cluster.settle();
     expect([a.following?.ip, replica.following?.ip]).toEqual(allows ? [b.ip, b.ip] : [undefined, a.ip]);
   });

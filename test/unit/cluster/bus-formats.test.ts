@@ -29,7 +29,18 @@ describe('packets', () => {
   const address = { ip: '::1', port: 1, tlsPort: 2, busPort: 3 };
   const slots = rangesOf([0, 7, 8, 9, 100, 16383]);
   const flags = FLAG.replica | FLAG.extensions;
-  const header: Header = { sender: A, address, flags, master: B, currentEpoch: 2 ** 40, epoch: 5, slots, offset: 2 ** 53 - 1, isUp: true, isPaused: true };
+  const header: Header = {
+    sender: A,
+    address,
+    flags,
+    master: B,
+    currentEpoch: 2 ** 40,
+    epoch: 5,
+    slots,
+    offset: 2 ** 53 - 1,
+    isUp: true,
+    isPaused: true,
+  };
   const ping: Heartbeat = {
     type: 'ping',
     header,
