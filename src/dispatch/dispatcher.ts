@@ -353,8 +353,10 @@ export class Dispatcher {
     this.evictor.makeRoom();
     const { duringMulti } = command.spec;
     const flags = command.runsTransaction ? transaction.gateFlags(command) : this.flagsOf(command, args);
+    // a shutdown refuses only EXEC: a Raft follower still passes the transaction on to the leader
+    const state = command.runsTransaction ? bits : bits & ~STATE.shuttingDown;
     // queued commands take memory
-    const refusal = refuseByFlags(duringMulti === 'ends' ? flags : flags | FLAG.denyoom, this.facts, bits);
+    const refusal = refuseByFlags(duringMulti === 'ends' ? flags : flags | FLAG.denyoom, this.facts, state);
     if (refusal !== null) return this.replies.refuse(session, command, refusal, start);
     if (isPaused(flags, bits)) {
       this.paused.add(session, args, bits);

@@ -8,7 +8,7 @@ import type { GroupMachine } from './group-machine.ts';
 import { pick } from './run-plan.ts';
 import { addressOf } from './switched-network.ts';
 
-const NO_EFFECT = /^(TRYAGAIN|CLUSTERDOWN|MOVED|LOADING|EXECABORT|UNBLOCKED|SNAPSHOT) /;
+const NO_EFFECT = /^(TRYAGAIN|CLUSTERDOWN|MOVED|LOADING|EXECABORT|UNBLOCKED|SNAPSHOT) |^ERR Skein is shutting down/;
 /** The model checks these. */
 const RESULTS = /^ERR (no such key|value is not an integer)/;
 const CLOSED = new ReplyError('CLOSED by the server');
