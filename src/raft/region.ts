@@ -208,10 +208,11 @@ export class Region implements DriverContext {
   splitOff(forkIndex: number): void {
     const { host, nextChild: number } = this;
     const given = { first: firstShardOf(number, host.shardCount), end: this.shards.end };
+    // first: if the disk refuses the folder, this region keeps its shards
+    const child = new Region(host, this.family, number, given, forkIndex);
     this.shards = { first: this.shards.first, end: given.first };
     this.nextChild = nextChildOf(this.number, this.shards, host.shardCount);
     this.data.narrow(this.shards);
-    const child = new Region(host, this.family, number, given, forkIndex);
     child.core.beginNewGroup(this.core.role === 'leader', host.nowMs());
     this.report(`gave the shards ${given.first} to ${given.end - 1} to region ${number}`);
     this.family.add(child);

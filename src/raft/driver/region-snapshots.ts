@@ -141,7 +141,8 @@ export class RegionSnapshots {
   private install(head: SnapshotHead, path: string): boolean {
     const { core, store } = this.region;
     // This node has missed splits. The new regions come first, so that no crash leaves this one with shards that its snapshot lacks.
-    while (this.region.shards.end > head.shards.end) this.region.splitOff(0);
+    while (this.region.shards.end > head.shards.end)
+      if (!this.writer.attempt(() => this.region.splitOff(0))) return false;
     if (!this.writer.attempt(() => store.adoptSnapshot(path, head))) return false;
     if (!this.writer.attempt(() => store.resetLog(head.index))) this.writer.giveUp('the old log could not be dropped');
     core.installed(head);

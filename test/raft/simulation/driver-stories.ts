@@ -315,6 +315,23 @@ export const STORIES = {
     group.until('two installations', () => group.countNotes('installed') === 2);
   },
 
+  'a disk that has no space for a missed split does not end the node'(group) {
+    group.node(3).crash();
+    group.wantedRegions = 2;
+    group.until('two regions', () => group.leader(1) !== undefined);
+    group.saveSnapshot(1);
+    group.restart(3);
+    const region = group.region(3);
+    const receive = region.receiveSnapshot.bind(region);
+    region.receiveSnapshot = (offer, path) => {
+      region.receiveSnapshot = receive;
+      group.node(3).disk.state = 'full';
+      receive(offer, path);
+    };
+    group.until('the full disk', () => group.countNotes('the disk is full') > 0);
+    group.node(3).disk.state = 'ok';
+  },
+
   'a new region outlives the only node that has made it'(group) {
     group.ask(1, set(3, 7));
     group.converge();

@@ -17,6 +17,7 @@ export class ModelDisk implements Disk {
 
   open(region: number, process: SimulatedProcess): RegionStore {
     process.diskStep();
+    if (this.state !== 'ok' && !this.stores.has(region)) throw diskError(this.state);
     const store = this.stores.get(region) ?? new ModelStore(this, process);
     store.process = process;
     this.stores.set(region, store);
