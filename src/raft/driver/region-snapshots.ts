@@ -54,10 +54,14 @@ export class RegionSnapshots {
     return new Error(this.writer.disk === 'full' ? 'the disk is full' : 'the disk has failed');
   }
 
+  private get isLogLong(): boolean {
+    return this.writer.storedBytes - this.coveredBytes >= this.region.host.limits.snapshotAfterBytes;
+  }
+
   private isDue(nowMs: number): boolean {
-    const { host, core } = this.region;
+    const { core } = this.region;
     if (this.waiting.length > 0) return true;
-    if (this.writer.storedBytes - this.coveredBytes < host.limits.snapshotAfterBytes) return false;
+    if (!this.isLogLong) return false;
     // a follower that gets the present snapshot will need the rounds behind it
     if (this.sending > 0 || nowMs < this.retryAtMs) return false;
     // while the data catches up, a snapshot would cover little of the log
@@ -117,6 +121,8 @@ export class RegionSnapshots {
     const { core, store, peers, host } = this.region;
     const { leadership } = core;
     if (!leadership || !store.snapshot) return;
+    // transfers that fail and overlap would put off the next snapshot for ever
+    if (this.sending > 0 && this.isLogLong) return;
     const to = leadership.takeSnapshotReceiver(nowMs);
     if (to === NOBODY) return;
     const { head, path } = store.snapshot;
@@ -125,7 +131,7 @@ export class RegionSnapshots {
     peers.sendSnapshot({ from: core.id, to, term: core.term, head }, path, (error) => {
       this.sending--;
       if (error) this.region.report(`could not send the snapshot to node ${to}: ${error.message}`);
-      this.retryAtMs = host.nowMs() + host.timing.electionMs;
+      else this.retryAtMs = host.nowMs() + host.timing.electionMs;
       leadership.snapshotEnded(to, error === null, host.nowMs());
     });
   }

@@ -332,6 +332,22 @@ export const STORIES = {
     group.node(3).disk.state = 'ok';
   },
 
+  'transfers that keep failing do not keep the log from being shortened'(group) {
+    group.saveSnapshot(1);
+    const { peers, status } = group.region(1);
+    const { sendSnapshot } = peers;
+    const { snapshotIndex } = status;
+    peers.sendSnapshot = (_offer, _path, done) =>
+      group.node(1).after(3 * TIMING.electionMs, () => done(new Error('no space')));
+    for (let i = 0; i < 2; i++) {
+      group.join();
+      group.time.pass(2 * TIMING.electionMs);
+    }
+    group.conditions.snapshotAfterBytes = 1;
+    group.until('the next snapshot', () => status.snapshotIndex > snapshotIndex);
+    peers.sendSnapshot = sendSnapshot;
+  },
+
   'a new region outlives the only node that has made it'(group) {
     group.ask(1, set(3, 7));
     group.converge();
