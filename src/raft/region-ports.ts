@@ -56,7 +56,10 @@ export interface RegionStore {
 /** The other nodes of a region. Messages may be lost, repeated or late. A node must be able to answer a sender that is not among its members. */
 export interface Peers {
   send(message: Message): void;
-  /** Opens the file before it returns. The other side checks and syncs it at a `newSnapshotPath`, then calls `receiveSnapshot`. Always ends. */
+  /**
+   * Opens the file before it returns. The other side checks and syncs it at a `newSnapshotPath`, then calls `receiveSnapshot`. Always ends.
+   * A damaged file gives a DamageError, and does not arrive.
+   */
   sendSnapshot(offer: SnapshotOffer, path: string, done: Done): void;
   /** The members have changed. A removed node still gets a few messages, so that it learns of its removal. */
   setMembers(members: Members): void;

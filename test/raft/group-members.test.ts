@@ -1,5 +1,5 @@
 /** Real processes join a group, hand over, leave it, and come back. */
-import { readdirSync, rmSync } from 'node:fs';
+import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { freePort } from '../server/free-port.ts';
 import { frame } from '../server/resp-client.ts';
@@ -97,6 +97,22 @@ test('a node with an emptied folder joins as a new one, and a last survivor is r
   await group.restart(survivor);
   await writes.untilAt();
   await group.untilVoters(2);
+});
+
+test('a leader replaces its damaged snapshot, and passes on the new one', async () => {
+  const [first] = await group.start(1, { 'raft-log-keep': 0 });
+  await writes.write(first);
+  await ask(first, 'BGREWRITEAOF');
+  await group.until('a snapshot', () => first.log().includes('saved a snapshot'));
+  const folder = `${first.folder}/raft/region-0`;
+  const path = `${folder}/${readdirSync(folder).find((name) => name.startsWith('snapshot-'))}`;
+  const bytes = readFileSync(path);
+  bytes[bytes.length - 10] ^= 1;
+  writeFileSync(path, bytes);
+  const second = await group.add();
+  await group.untilVoters(2);
+  await writes.untilAt([second]);
+  expect(first.log()).toContain('is damaged');
 });
 
 test('a leader with a stuck worker loses the lead', async () => {

@@ -156,7 +156,8 @@ test('a snapshot arrives although its file is removed meanwhile, and a wrong byt
   const folder = mkdtempSync(join(tmpdir(), 'skein-transfer-'));
   onTestFinished(() => rmSync(folder, { recursive: true }));
   const { accepted, callee } = await startCallee();
-  const content = randomBytes(5_000_000);
+  // as an RDB file without a checksum
+  const content = Buffer.concat([randomBytes(5_000_000), Buffer.alloc(8)]);
   writeFileSync(`${folder}/sent`, content);
   const head = { index: 5, term: 1, members: { nodes: [] }, shards: { first: 0, end: 1 } };
   const offer = { from: 1, to: 2, term: 1, head };

@@ -1,4 +1,6 @@
 /** Takes snapshots and shortens the log; sends snapshots to followers, and installs the leader's. */
+import { DamageError } from '../../persistence/damage.ts';
+import { NO_BYTES } from '../core/raft-log.ts';
 import { NOBODY, type SnapshotHead, type SnapshotOffer } from '../core/raft-types.ts';
 import type { Done } from '../region-ports.ts';
 import type { DataDriver } from './data-driver.ts';
@@ -133,7 +135,16 @@ export class RegionSnapshots {
       if (error) this.region.report(`could not send the snapshot to node ${to}: ${error.message}`);
       else this.retryAtMs = host.nowMs() + host.timing.electionMs;
       leadership.snapshotEnded(to, error === null, host.nowMs());
+      if (error instanceof DamageError && store.snapshot?.path === path) this.replaceDamaged();
     });
+  }
+
+  /** Memory still has the data. */
+  private replaceDamaged(): void {
+    if (this.draft || this.waiting.length > 0) return;
+    // only a snapshot at a later round is adopted
+    if (this.driver.mayCut) this.region.core.leadership!.propose('noop', NO_BYTES);
+    this.request(() => {});
   }
 
   private consider(offer: SnapshotOffer, path: string, nowMs: number): void {

@@ -6,6 +6,8 @@
 import { createReadStream, fstatSync, openSync } from 'node:fs';
 import { open } from 'node:fs/promises';
 import { crc32 } from 'node:zlib';
+import { Crc64 } from '../../../datatypes/crc64.ts';
+import { DamageError } from '../../../persistence/damage.ts';
 import type { SnapshotOffer } from '../../../raft/core/raft-types.ts';
 import { FRAME, type FrameSocket, MOST_FRAME_BYTES } from './frame-socket.ts';
 
@@ -13,11 +15,26 @@ import { FRAME, type FrameSocket, MOST_FRAME_BYTES } from './frame-socket.ts';
 const WINDOW = 16;
 /** One sync of the whole file would hold up the syncs of the logs. */
 const SYNC_EVERY_PIECES = 64;
+const RDB_SUM_BYTES = 8;
 
 export interface SnapshotNotice {
   readonly region: number;
   readonly offer: SnapshotOffer;
   readonly bytes: number;
+}
+
+/** Throws DamageError after the last piece of a damaged RDB file. The receiver would drop its own files for one that it cannot load. */
+async function* checkedPieces(file: AsyncIterable<Buffer>, path: string): AsyncGenerator<Buffer> {
+  const crc = new Crc64();
+  let end = Buffer.alloc(0);
+  for await (const piece of file) {
+    crc.update(piece, 0, piece.length);
+    end = Buffer.concat([end, piece.subarray(-RDB_SUM_BYTES)]).subarray(-RDB_SUM_BYTES);
+    yield piece;
+  }
+  // Bytes that end with their own checksum have the checksum 0. With `rdbchecksum no` a file ends with zeros.
+  const fits = (crc.low | crc.high) === 0 || end.every((byte) => byte === 0);
+  if (!fits || end.length < RDB_SUM_BYTES) throw new DamageError(path, 0, 'the checksum is wrong', 'Check the disk.');
 }
 
 /** Opens the file before it returns, so the file may be removed meanwhile. */
@@ -35,7 +52,7 @@ export async function sendSnapshot(
     frames.sendJson({ region, offer, bytes: fstatSync(fd).size } satisfies SnapshotNotice);
     let sum = 0;
     let unconfirmed = 0;
-    for await (const piece of file as AsyncIterable<Buffer>) {
+    for await (const piece of checkedPieces(file, path)) {
       sum = crc32(piece, sum);
       frames.send(FRAME.piece, [piece], piece.length);
       if (unconfirmed < WINDOW) unconfirmed++;
