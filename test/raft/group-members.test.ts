@@ -1,10 +1,16 @@
 /** Real processes join a group, hand over, leave it, and come back. */
-import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { linkSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { afterEach, beforeEach, expect, test } from 'vitest';
+import { systemFiles } from '../../src/env/files.ts';
+import { encodeSplit } from '../../src/raft/region-layout.ts';
+import { FileStore } from '../../src/raft/store/file-store.ts';
+import { readIdentity } from '../../src/raft/store/node-identity.ts';
+import { blockingDisk } from '../../src/raft/store/store-disk.ts';
 import { freePort } from '../server/free-port.ts';
 import { frame } from '../server/resp-client.ts';
 import type { ServerProcess } from '../server/server-process.ts';
 import { tlsOptions } from '../server/tls-server.ts';
+import { append } from '../unit/raft/store-samples.ts';
 import { NotedWrites } from './noted-writes.ts';
 import { ask, CALM, RaftGroup, raftInfo } from './raft-group.ts';
 
@@ -113,6 +119,31 @@ test('a leader replaces its damaged snapshot, and passes on the new one', async 
   await group.untilVoters(2);
   await writes.untilAt([second]);
   expect(first.log()).toContain('is damaged');
+});
+
+test('a rescue refuses a member with an unfilled region, and completes a split that is only in the log', async () => {
+  const [first] = await group.start(2);
+  await writes.write(first);
+  await Promise.all(group.running.map((node) => node.kill()));
+  const folder = `${first.folder}/raft`;
+  const identity = readIdentity(systemFiles, folder)!;
+  const parts = { disk: blockingDisk(systemFiles, linkSync), folder, salt: identity.salt, segmentBytes: () => 2 ** 20 };
+  const skeinOptions = { ...CALM, raft: 'yes', 'raft-port': await freePort(), 'raft-rescue': identity.group.id };
+
+  new FileStore(parts, 1).close();
+  await expect(group.restart(first, { skeinOptions })).rejects.toThrow('lacks the keys of region 1');
+  expect(readIdentity(systemFiles, folder)).toEqual(identity);
+  rmSync(`${folder}/region-1`, { recursive: true });
+
+  const store = new FileStore(parts, 0);
+  append(store, { index: store.lastIndex + 1, term: store.vote.term, kind: 'split', bytes: encodeSplit(1) });
+  store.close();
+  const survivor = await group.restart(first, { skeinOptions });
+  await group.until('a leader of the new region', () => survivor.log().includes('region 1: this node leads'));
+  await writes.write(survivor);
+  await group.add();
+  await group.untilVoters(2);
+  await writes.untilAt();
 });
 
 test('a leader with a stuck worker loses the lead', async () => {

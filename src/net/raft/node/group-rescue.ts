@@ -5,6 +5,8 @@ import { systemFiles } from '../../../env/files.ts';
 import { encodeMembers } from '../../../raft/core/members.ts';
 import { NOBODY } from '../../../raft/core/raft-types.ts';
 import { restoreLog } from '../../../raft/driver/restore-log.ts';
+import { childOfSplit, firstShardOf } from '../../../raft/region-layout.ts';
+import type { RegionStore } from '../../../raft/region-ports.ts';
 import { type NodeIdentity, newGroupKeys, writeIdentity } from '../../../raft/store/node-identity.ts';
 import { RaftStartError } from './group-join.ts';
 import { NodeStores } from './node-stores.ts';
@@ -19,6 +21,7 @@ export async function rescueIfWanted(
 ): Promise<NodeIdentity> {
   const from = settings.text('raft-rescue');
   if (from === identity.group.id) {
+    checkRegions(new NodeStores(folder, identity, settings), identity.group.shards);
     // first: the old group must never see the changed logs
     identity = { ...identity, group: { ...identity.group, ...newGroupKeys() }, rescue: { from, isDone: false } };
     writeIdentity(systemFiles, folder, identity);
@@ -34,12 +37,40 @@ export async function rescueIfWanted(
   return rescued;
 }
 
+/** `splits`: those behind the snapshot, as the index by the number of the new region. */
+function readLog(store: RegionStore): { lastIndex: number; lastTerm: number; splits: Map<number, number> } {
+  const splits = new Map<number, number>();
+  const { lastIndex, lastTerm } = restoreLog(store, (round) => {
+    if (round.kind === 'split') splits.set(childOfSplit(round), round.index);
+  });
+  return { lastIndex, lastTerm, splits };
+}
+
+/** A node that has missed a split begins the new region empty. It cannot lead that region before another node has filled it. */
+function checkRegions(stores: NodeStores, shardCount: number): void {
+  for (const region of stores.regionNumbers().slice(1)) {
+    const store = stores.open(region);
+    const hasOwnSnapshot = store.snapshot?.head.shards.first === firstShardOf(region, shardCount);
+    const isFilled = hasOwnSnapshot || readLog(store).splits.has(region);
+    store.close();
+    if (!isFilled)
+      throw new RaftStartError(`This member lacks the keys of region ${region}. Use raft-rescue on another one.`);
+  }
+}
+
 async function dropOtherMembers(folder: string, identity: NodeIdentity, settings: SettingsStore): Promise<void> {
   const stores = new NodeStores(folder, identity, settings);
   const bytes = encodeMembers({ nodes: [{ id: identity.node, ...ownAddress(settings), isVoter: true }] });
-  for (const region of stores.regionNumbers()) {
+  const regions = stores.regionNumbers();
+  for (const region of regions) {
     const store = stores.open(region);
-    const { lastIndex, lastTerm } = restoreLog(store, () => {});
+    const { lastIndex, lastTerm, splits } = readLog(store);
+    // a region that split off after the rescue would inherit the old members, and never elect a leader
+    for (const [child, index] of splits) {
+      if (regions.includes(child)) continue;
+      store.fork(child, index);
+      regions.push(child);
+    }
     const term = Math.max(store.vote.term, lastTerm) + 1;
     store.saveVote({ term, votedFor: NOBODY });
     await promisify(store.append.bind(store))([{ index: lastIndex + 1, term, kind: 'members', bytes }]);
