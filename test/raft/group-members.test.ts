@@ -1,4 +1,5 @@
 /** Real processes join a group, hand over, leave it, and come back. */
+import { once } from 'node:events';
 import { linkSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { systemFiles } from '../../src/env/files.ts';
@@ -9,7 +10,7 @@ import { blockingDisk } from '../../src/raft/store/store-disk.ts';
 import { freePort } from '../server/free-port.ts';
 import { frame } from '../server/resp-client.ts';
 import type { ServerProcess } from '../server/server-process.ts';
-import { tlsOptions } from '../server/tls-server.ts';
+import { connectTls, tlsOptions } from '../server/tls-server.ts';
 import { append } from '../unit/raft/store-samples.ts';
 import { NotedWrites } from './noted-writes.ts';
 import { ask, CALM, RaftGroup, raftInfo } from './raft-group.ts';
@@ -156,7 +157,12 @@ test('a leader with a stuck worker loses the lead', async () => {
 
 test('members speak TLS', async () => {
   const options = { ...(await tlsOptions()), 'tls-cluster': 'yes' };
-  await group.add(options);
+  const raftPort = await freePort();
+  await group.add({ ...options, 'raft-port': raftPort });
+  await group.leader();
+  // the handshake itself must fail: Node.js finds no fault in a resumed session that had no certificate
+  const stranger = await connectTls(raftPort, { cert: undefined, key: undefined });
+  await expect(once(stranger.resume(), 'close')).rejects.toThrow(/certificate required|ECONNRESET/);
   const second = await group.add({
     ...options,
     'tls-port': await freePort(),

@@ -25,7 +25,12 @@ export function transportOf(settings: SettingsStore): Transport {
     // as in Redis, the authority counts, not the name in the certificate
     connect: (host, port) => tls.connect({ host, port, secureContext: client, checkServerIdentity: () => undefined }),
     accept(raw) {
-      const socket = new tls.TLSSocket(raw, { isServer: true, secureContext: server, requestCert: true });
+      const socket = new tls.TLSSocket(raw, {
+        isServer: true,
+        secureContext: server,
+        requestCert: true,
+        rejectUnauthorized: true,
+      });
       // after the handshake, Node.js reports errors only by this event
       socket.on('_tlsError', () => socket.destroy());
       return socket.once('secure', () => certificateError(socket) && socket.destroy());
