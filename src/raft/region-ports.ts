@@ -92,11 +92,10 @@ export interface RegionData {
   /** A split: the region keeps only these shards, and the others keep their keys. It does not lead at that time, and nothing else runs. */
   narrow(shards: ShardRange): void;
   /**
-   * Reads take tickets from two rising counters, after they have run. These are the newest tickets: of reads that wait for
-   * a majority's answer, and of reads that wait for a round.
+   * Reads take tickets from two rising counters, after they have run. This is the newest ticket: of reads that wait for
+   * a majority's answer (`index`), or for a round (`log`).
    */
-  indexReadTicket(): number;
-  logReadTicket(): number;
+  readTicket(kind: 'index' | 'log'): number;
   /** Called after each turn of the driver, and before it sends what ends a lease. The object is used again. */
   publish(status: RegionStatus): void;
 }

@@ -189,12 +189,8 @@ class LinkedRegion implements RegionData {
     this.shards = shards;
   }
 
-  indexReadTicket(): number {
-    return this.words.newestTicket(TICKET.index);
-  }
-
-  logReadTicket(): number {
-    return this.words.newestTicket(TICKET.log);
+  readTicket(kind: 'index' | 'log'): number {
+    return this.words.newestTicket(TICKET[kind]);
   }
 
   publish(status: RegionStatus): void {

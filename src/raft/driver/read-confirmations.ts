@@ -46,13 +46,13 @@ export class ReadConfirmations {
   }
 
   askMajority(leadership: Leadership): void {
-    const ticket = this.region.data.indexReadTicket();
+    const ticket = this.region.data.readTicket('index');
     if (this.byIndex.needsConfirmation(ticket)) this.byIndex.ask(ticket, leadership.confirmReads());
   }
 
   /** The round at `unsentIndex` has not left this node. If no writes have made it, a no-op does. */
   askForRound(leadership: Leadership, unsentIndex: number): void {
-    const ticket = this.region.data.logReadTicket();
+    const ticket = this.region.data.readTicket('log');
     if (!this.byLog.needsConfirmation(ticket)) return;
     if (this.region.core.log.lastIndex < unsentIndex) leadership.propose('noop', NO_BYTES);
     this.byLog.ask(ticket, unsentIndex);

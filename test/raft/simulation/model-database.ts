@@ -179,12 +179,8 @@ class ModelRegion implements RegionData {
     this.shards = shards;
   }
 
-  indexReadTicket(): number {
-    return this.indexTicket;
-  }
-
-  logReadTicket(): number {
-    return this.logTicket;
+  readTicket(kind: 'index' | 'log'): number {
+    return kind === 'index' ? this.indexTicket : this.logTicket;
   }
 
   publish(status: RegionStatus): void {
