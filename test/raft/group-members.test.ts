@@ -116,9 +116,9 @@ test('a leader replaces its damaged snapshot, and passes on the new one', async 
   const bytes = readFileSync(path);
   bytes[bytes.length - 10] ^= 1;
   writeFileSync(path, bytes);
-  const second = await group.add();
+  await group.add();
   await group.untilVoters(2);
-  await writes.untilAt([second]);
+  await writes.untilAt();
   expect(first.log()).toContain('is damaged');
 });
 
