@@ -36,8 +36,8 @@ export class RdbFileReader extends RdbInput {
     if (this.pos + bytes <= this.end) return;
     if (this.offset + bytes > this.size) throw this.damage('unexpected end');
     const isKept = this.beforeMove?.() ?? false;
-    const isShort = bytes > this.buf.length;
-    this.moveTo(isShort || isKept ? Buffer.allocUnsafeSlow((isShort ? bytes : 0) + READ_BYTES) : this.buf);
+    if (!isKept && bytes <= this.buf.length) this.moveTo(this.buf);
+    else this.moveTo(Buffer.allocUnsafeSlow((bytes > READ_BYTES ? bytes : 0) + READ_BYTES));
     const { buf, end, offset } = this;
     const want = Math.min(buf.length, this.size - offset) - end;
     this.end += readFully(this.files, this.fd, buf.subarray(end), want, offset + end);
