@@ -8,7 +8,7 @@
 import type { Session } from '../../command-api/session.ts';
 import type { Timer } from '../../env/host.ts';
 import { type Member, NOBODY } from '../../raft/core/raft-types.ts';
-import { leaderOf, ownId } from '../../raft/group-view.ts';
+import { isReachable, leaderOf, ownId } from '../../raft/group-view.ts';
 import type { WorkerThread } from '../worker-thread.ts';
 import { stateOf } from './link-protocol.ts';
 import { BROKEN, type LinkEnd, type LinkEvents, MemberLink } from './member-link.ts';
@@ -26,6 +26,8 @@ const INVALIDATE_ALL = '>2\r\n$10\r\ninvalidate\r\n_\r\n';
 const RETRY_MS = 25;
 /** A former leader has at least this time for its last replies. */
 const LEAST_GRACE_MS = 1000;
+/** What remains of that time once Raft has lost its own connection to that member: for replies that are on their way. */
+const UNREACHABLE_GRACE_MS = 100;
 const OUTPUT_PAUSE_BYTES = 1 << 20;
 const NEVER = Number.POSITIVE_INFINITY;
 const PUSH = 62;
@@ -58,6 +60,8 @@ export class LeaderRequests implements LinkEvents {
   private stalledMs = NEVER;
   private silentMs = NEVER;
   private retryMs = 0;
+  /** Since when a former leader is silent, unreachable and replaced. */
+  private goneMs = NEVER;
   /** Neighbouring replies go to the client together. */
   private out: Buffer | null = null;
   private outStart = 0;
@@ -119,8 +123,10 @@ export class LeaderRequests implements LinkEvents {
       settings.number('raft-election-timeout'),
       leader === null ? settings.number('raft-wait') : 0,
     );
+    const isGone = leader !== null && !isReachable(server.raft!, this.link!.member.id);
     this.silentMs = this.isClientSlow ? nowMs : Math.min(this.silentMs, nowMs);
-    if (nowMs - this.silentMs > graceMs) this.ended(BROKEN);
+    this.goneMs = isGone ? Math.max(Math.min(this.goneMs, nowMs), this.silentMs) : NEVER;
+    if (nowMs - this.silentMs > graceMs || nowMs - this.goneMs > UNREACHABLE_GRACE_MS) this.ended(BROKEN);
     else this.retryLater();
   }
 
