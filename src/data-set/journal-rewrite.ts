@@ -75,12 +75,12 @@ interface ShardPlan {
 
 /** Rewrites the journals of all shards. Calls `started` after the cut. Returns null, or why it failed. */
 export function rewriteJournals(parts: RewriteParts, started: () => void): Promise<string | null> {
-  return timed(parts, async () => new Rewrite(parts).run(started));
+  return trackRewrite(parts, async () => new Rewrite(parts).run(started));
 }
 
 /** Runs a rewrite and notes its duration and outcome for INFO. Returns null, or why it failed. */
-async function timed(
-  { host, saves, log }: RewriteParts,
+export async function trackRewrite(
+  { host, saves, log }: Pick<RewriteParts, 'host' | 'saves' | 'log'>,
   rewrite: () => Promise<string | null>,
 ): Promise<string | null> {
   const begunMs = host.clock.wallMs();
@@ -104,7 +104,7 @@ async function timed(
 /** BGREWRITEAOF with the journal off: writes a data set that a start with `appendonly yes` would load, as in Redis. */
 export function writeUnused(parts: RewriteParts, started: () => void): Promise<string | null> {
   const { host, settings, access, memory, snapshots } = parts;
-  return timed(parts, async () => {
+  return trackRewrite(parts, async () => {
     const place = placeOf(settings);
     const inUse = claimOnce(access.process, place, host);
     if (inUse !== null) return inUse;

@@ -12,7 +12,7 @@ import type { ShardAccess } from '../shard/shard-access.ts';
 import { LOADING_BITS, STATE } from '../shard/shared-memory.ts';
 import { placeOf } from './data-directory.ts';
 import { lockDataSet, unlockDataSet, WORK } from './data-set-lock.ts';
-import { baseBytes, rewriteJournals, writeUnused } from './journal-rewrite.ts';
+import { baseBytes, rewriteJournals, trackRewrite, writeUnused } from './journal-rewrite.ts';
 import type { Snapshots } from './snapshots.ts';
 
 /** Save points are ignored for this long after a failed snapshot, as in Redis. */
@@ -20,6 +20,7 @@ const SAVE_RETRY_MS = 5000;
 /** Delay of automatic rewrites after a failed one. It doubles with each failure. */
 const FIRST_REWRITE_DELAY_MS = 60_000;
 const MAX_REWRITE_DELAY_MS = 3_600_000;
+const REWRITE_STARTED = '+Background append only file rewriting started\r\n';
 
 export interface SavingParts {
   host: Host;
@@ -30,6 +31,8 @@ export interface SavingParts {
   saves: Float64Array;
   journal: JournalMemory;
   snapshots: Snapshots;
+  /** With Raft, a rewrite compacts the logs of the regions. */
+  raft: { compactLogs(): Promise<string | null> } | null;
 }
 
 export class Saving {
@@ -71,14 +74,21 @@ export class Saving {
 
   /** `answer`: null if no client asked. */
   private async rewrite(answer: ((reply: string) => void) | null): Promise<void> {
-    const { saves, snapshots, access } = this.parts;
-    if (snapshots.running || lockDataSet(access.process, WORK.rewrite) !== 0) {
-      if (saves[SAVE.rewriteBegunMs] !== 0)
-        return answer?.('-ERR Background append only file rewriting already in progress\r\n');
+    const { saves, snapshots, access, raft } = this.parts;
+    if (saves[SAVE.rewriteBegunMs] !== 0)
+      return answer?.('-ERR Background append only file rewriting already in progress\r\n');
+    if (snapshots.running || (raft === null && lockDataSet(access.process, WORK.rewrite) !== 0)) {
       saves[SAVE.rewriteScheduled] = 1;
       return answer?.('+Background append only file rewriting scheduled\r\n');
     }
     saves[SAVE.rewriteScheduled] = 0;
+    if (raft !== null) {
+      await trackRewrite(this.parts, () => {
+        answer?.(REWRITE_STARTED);
+        return raft.compactLogs();
+      });
+      return;
+    }
     try {
       await this.rewriteLocked(answer);
     } finally {
@@ -93,7 +103,7 @@ export class Saving {
     const write = this.isJournalOn() ? rewriteJournals : writeUnused;
     const problem = await write({ host, settings, access, memory, snapshots, saves, log }, () => {
       begun = true;
-      answer?.('+Background append only file rewriting started\r\n');
+      answer?.(REWRITE_STARTED);
     });
     if (problem !== null && !begun) answer?.(`-ERR Can't rewrite the append only file: ${problem}\r\n`);
     if (problem === null) saves[SAVE.baseBytes] = baseBytes(place, memory.shards);

@@ -9,5 +9,5 @@ export type RaftRequest =
   | { kind: 'failover' }
   /** SENTINEL FAILOVER: another node than the present one becomes the leader. */
   | { kind: 'hand-over' }
-  /** BGREWRITEAOF: all regions of this node take a snapshot, and drop the log before it. */
+  /** BGREWRITEAOF: all regions of this node take a snapshot, and drop the log before it. The reply comes at the end. */
   | { kind: 'compact' };

@@ -174,7 +174,7 @@ export class Acceptor {
         ['aof-base', '0'],
       ],
     }));
-    this.saving = new Saving({ host, settings, log, access, saves, journal, snapshots });
+    this.saving = new Saving({ host, settings, log, access, saves, journal, snapshots, raft });
     this.clientPause = new ClientPause(access, () => access.ringWorkers(), host);
     this.stream = new StreamLog(memory.replication, (worker) => access.ringWorker(worker));
     this.shutdown = new Shutdown({

@@ -14,6 +14,9 @@ import type {
 
 export type Done = (error: Error | null) => void;
 
+/** The error of `RegionData.save` while the process writes another snapshot, such as that of BGSAVE. */
+export const SAVE_LATER = 'another snapshot is in progress';
+
 export interface StoredSnapshot {
   readonly head: SnapshotHead;
   readonly path: string;

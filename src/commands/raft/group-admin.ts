@@ -38,9 +38,6 @@ export const takeOver: RaftHandler = (_raft, session, args, reply) => {
 export const describeGroup: RaftHandler = (_raft, session) =>
   session.server.control.ask(session, { kind: 'raft', request: { kind: 'join' } });
 
-export const compactLog: RaftHandler = (_raft, session) =>
-  session.server.control.ask(session, { kind: 'raft', request: { kind: 'compact' } });
-
 /** ROLE. Only the Raft thread knows the offsets of followers, so they are -1. */
 export function memberRole(raft: RaftWords, reply: ReplyWriter): void {
   const { status } = raft.regions[0];

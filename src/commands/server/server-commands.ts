@@ -19,7 +19,6 @@ import {
 } from '../../command-api/spec-parts.ts';
 import { pastDbsize } from '../generic/past-keys.ts';
 import { monitor } from '../pubsub/pubsub.ts';
-import { compactLog, withRaft } from '../raft/group-admin.ts';
 import { commandDocs } from './command-docs.ts';
 import {
   COMMAND_HELP,
@@ -217,7 +216,7 @@ export const SERVER_COMMANDS: CommandSpec[] = [
   command('bgrewriteaof', '1.0.0', 1, ['admin', 'noscript', 'no_async_loading'], [], {
     summary: 'Starts to rewrite the append-only files, which makes them shorter.',
     complexity: 'O(1)',
-    session: withRaft(compactLog, (session) => session.server.control.ask(session, { kind: 'save', how: 'rewrite' })),
+    session: (session) => session.server.control.ask(session, { kind: 'save', how: 'rewrite' }),
   }),
   command('lastsave', '1.0.0', 1, ['loading', 'stale', 'fast'], [], {
     summary: 'Returns the time of the last snapshot.',

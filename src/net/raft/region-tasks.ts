@@ -20,6 +20,7 @@ import { DamageError } from '../../persistence/damage.ts';
 import { DataSetError } from '../../persistence/data-set.ts';
 import type { ShardRange } from '../../raft/core/raft-types.ts';
 import { MODE, type RaftWords } from '../../raft/raft-memory.ts';
+import { SAVE_LATER } from '../../raft/region-ports.ts';
 import { STATE } from '../../shard/shared-memory.ts';
 import { underAllLatchesSoon } from '../../threads/all-latches.ts';
 import { RunningScripts } from '../../threads/running-scripts.ts';
@@ -131,7 +132,7 @@ export class RegionTasks {
   private async save(range: ShardRange, path: string, begun: (outcome: RegionOutcome) => void): Promise<RegionOutcome> {
     const { snapshots, shutdown } = this.acceptor;
     if (shutdown.hasBegun) return { problem: 'the server is shutting down' };
-    if (snapshots.running) return { problem: 'another snapshot is in progress' };
+    if (snapshots.running) return { problem: SAVE_LATER };
     const journals = this.journalsOf(range);
     const shards = journals.map(({ shard }) => shard);
     const noteHeads = (): boolean => {

@@ -2,12 +2,13 @@
 import { DamageError } from '../../persistence/damage.ts';
 import { NO_BYTES } from '../core/raft-log.ts';
 import { NOBODY, type SnapshotHead, type SnapshotOffer } from '../core/raft-types.ts';
-import type { Done } from '../region-ports.ts';
+import { type Done, SAVE_LATER } from '../region-ports.ts';
 import type { DataDriver } from './data-driver.ts';
 import type { DriverContext } from './driver-context.ts';
 import type { LogWriter } from './log-writer.ts';
 
 const RETRY_ELECTIONS = 5;
+const POSTPONE_MS = 250;
 
 /** A snapshot that does not count yet. */
 interface Draft {
@@ -27,6 +28,7 @@ export class RegionSnapshots {
   /** The writer's `storedBytes` at the newest snapshot. */
   private coveredBytes = 0;
   private retryAtMs = -Infinity;
+  private postponedUntilMs = -Infinity;
   private sending = 0;
 
   constructor(region: DriverContext, writer: LogWriter, driver: DataDriver) {
@@ -61,6 +63,7 @@ export class RegionSnapshots {
   }
 
   private isDue(nowMs: number): boolean {
+    if (nowMs < this.postponedUntilMs) return false;
     const { core } = this.region;
     if (this.waiting.length > 0) return true;
     if (!this.isLogLong) return false;
@@ -82,7 +85,8 @@ export class RegionSnapshots {
         draft.head = position && { ...position, members: core.log.membersAt(position.index), shards };
       },
       (error) => {
-        if (error) this.drop(draft, error);
+        if (error?.message === SAVE_LATER) this.postpone(draft);
+        else if (error) this.drop(draft, error);
       },
     );
   }
@@ -103,6 +107,14 @@ export class RegionSnapshots {
     this.coveredBytes = draft.storedBytes;
     this.region.report(`saved a snapshot at round ${head.index}`);
     this.end(draft, null);
+  }
+
+  private postpone(draft: Draft): void {
+    const { store, host } = this.region;
+    store.discard(draft.path);
+    this.draft = null;
+    this.waiting.push(...draft.waiting);
+    this.postponedUntilMs = host.nowMs() + POSTPONE_MS;
   }
 
   private drop(draft: Draft, error: Error | null): void {

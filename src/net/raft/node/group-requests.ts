@@ -39,8 +39,8 @@ export class GroupRequests {
   /** Returns the reply, or undefined for OK. Rejects with the reason of a refusal. */
   async answer(request: RaftRequest): Promise<string | undefined> {
     if (request.kind === 'join') return this.invite();
-    if (request.kind === 'compact') return this.compact();
-    if (request.kind === 'forget') await this.forget(request.node);
+    if (request.kind === 'compact') await this.compact();
+    else if (request.kind === 'forget') await this.forget(request.node);
     else if (request.kind === 'hand-over') await this.askLeader({ kind: 'hand-over' });
     else await this.takeOver();
   }
@@ -58,10 +58,12 @@ export class GroupRequests {
     return `$${json.length}\r\n${json}\r\n`;
   }
 
-  /** One after the other, because the process writes one snapshot at a time. A region logs its own failure. */
-  private compact([region, ...rest] = this.thread.regions.all): string {
-    region?.saveSnapshot(() => this.compact(rest));
-    return '+Background append only file rewriting started\r\n';
+  /** One after the other, because the process writes one snapshot at a time. */
+  private async compact(): Promise<void> {
+    const errors: Error[] = [];
+    for (const region of [...this.thread.regions.all])
+      await finished((done) => region.saveSnapshot(done)).catch((error: Error) => errors.push(error));
+    if (errors.length > 0) throw errors[0];
   }
 
   private async forget(node: NodeId): Promise<void> {

@@ -62,6 +62,11 @@ export class RaftNode {
     return this.isOpen ? this.send(request) : '-LOADING Raft is not running yet\r\n';
   }
 
+  /** Returns null, or why it failed. */
+  async compactLogs(): Promise<string | null> {
+    return /^-\w+ (.*)/.exec(await this.ask({ kind: 'compact' }))?.[1] ?? null;
+  }
+
   /** A step of the shutdown, see ThreadRequest. */
   async shutdownStep(kind: 'retire' | 'resume' | 'stop'): Promise<void> {
     await Promise.race([this.ask({ kind }), pause(SHUTDOWN_STEP_MS)]);
