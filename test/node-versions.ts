@@ -12,10 +12,10 @@ import { bundleServer } from './server/server-bundle.ts';
 
 const PROJECT = join(import.meta.dirname, '..');
 const INSTALLED = join(PROJECT, 'node_modules/.cache/node-versions');
-/** Start, clients, scripts, and data of all types through a save, a rewrite and a restart. */
+/** Start, clients, scripts, data of all types through a save, a rewrite and a restart, and a Raft group. */
 const FILES = [
   ...['test/clients/blocking.test.ts', 'test/clients/ioredis.test.ts', 'test/clients/scripts.test.ts'],
-  ...['test/compat/states-go-round.test.ts', 'test/server/socket-passage.test.ts'],
+  ...['test/compat/states-go-round.test.ts', 'test/server/socket-passage.test.ts', 'test/raft/region-splits.test.ts'],
 ];
 
 /** Published versions that `engines` allows, ascending. */

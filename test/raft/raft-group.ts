@@ -2,13 +2,14 @@
 import { freePort } from '../server/free-port.ts';
 import type { Reply } from '../server/reply-reader.ts';
 import type { Command } from '../server/resp-client.ts';
-import { SKEIN } from '../server/server-command.ts';
+import { SKEIN, serverUnderTest } from '../server/server-command.ts';
 import { type Options, ServerGroup, type ServerProcess, type StartOptions } from '../server/server-process.ts';
 import { PATIENCE_MS, waitUntil } from '../server/wait-until.ts';
 
 /** On a busy machine the default timeout would cause elections that no test has asked for. */
 export const CALM: Options = { workers: 1, shards: 2, 'raft-election-timeout': 1500, 'enable-debug-command': 'yes' };
 const POLL_MS = 25;
+const MEMBER = serverUnderTest().kind === 'skein' ? serverUnderTest() : SKEIN;
 
 /** One command on a connection of its own. */
 export async function ask(node: ServerProcess, ...command: Command): Promise<Reply> {
@@ -46,7 +47,7 @@ export class RaftGroup {
     const [member] = this.running;
     const role: Options = member === undefined ? { raft: 'yes' } : { 'raft-join': `127.0.0.1:${member.port}` };
     const skeinOptions = { ...this.options, ...role, 'raft-port': await freePort(), ...options };
-    const node = await this.servers.start({ command: SKEIN, skeinOptions, ...start });
+    const node = await this.servers.start({ command: MEMBER, skeinOptions, ...start });
     this.nodes.push(node);
     return node;
   }

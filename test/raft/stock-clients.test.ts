@@ -5,6 +5,7 @@ import { createInterface } from 'node:readline';
 import { Queue, Worker } from 'bullmq';
 import { Cluster, Redis } from 'ioredis';
 import { createClient, createCluster, createSentinel } from 'redis';
+import { createCluster as createCluster6 } from 'redis-6';
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
 import type { ServerProcess } from '../server/server-process.ts';
 import { pauseFor, within } from '../server/wait-until.ts';
@@ -130,14 +131,19 @@ test('plain clients, Sentinel clients and BullMQ', async () => {
 async function writeByClusterClients(tag: string): Promise<void> {
   const addresses = group.nodes.map(addressOf);
   writeByIoredis(`${tag} ioredis cluster`, new Cluster(addresses));
-  const client = await createCluster({ rootNodes: addresses.map((socket) => ({ socket })) })
-    .on('error', ignore)
-    .connect();
-  write(
-    `${tag} node-redis cluster`,
-    (key, member) => client.sAdd(key, member),
-    () => client.destroy(),
-  );
+  const rootNodes = addresses.map((socket) => ({ socket }));
+  const versions = {
+    5: createCluster({ rootNodes }).on('error', ignore),
+    6: createCluster6({ rootNodes, topologyRefreshOnReconnectionAttemptStrategy: 100 }).on('error', ignore),
+  };
+  for (const [version, client] of Object.entries(versions)) {
+    await client.connect();
+    write(
+      `${tag} node-redis ${version} cluster`,
+      (key, member) => client.sAdd(key, member),
+      () => client.destroy(),
+    );
+  }
   writeByPython(`${tag} redis-py cluster`, 'cluster', group.nodes);
 }
 
@@ -150,7 +156,9 @@ test('cluster clients with raft-redirect moved', async () => {
   await allGoOn();
   await next.kill();
   // node-redis 5 reads the slots again only after MOVED, with Redis Cluster too
-  await allGoOn('one node-redis cluster');
+  await allGoOn('one node-redis 5 cluster');
+  await group.restart(next);
+  await allGoOn();
   await expectNothingLost();
 });
 
