@@ -1,7 +1,7 @@
 /**
- * A Raft group of Skein beside one of etcd (Debian: etcd-server). Takes less than five minutes.
+ * A Raft group of Skein beside one of etcd (Debian: etcd-server). Takes about six minutes.
  *
- *   npm run bench:raft -- [--only 'writes|INDEX|hot key|killed leader'] [--rounds 3] [--seconds 1.5] [--set name=value] [--without-etcd]
+ *   npm run bench:raft -- [--only 'writes|INDEX|hot key|killed leader'] [--rounds 5] [--seconds 1.5] [--set name=value] [--without-etcd]
  *
  * A run without options writes bench/results/raft.md, and the tables in CONSISTENCY.md.
  */
@@ -27,7 +27,7 @@ const OUTAGE_NOTE = `The goal is 2000 ms. The default election timeouts decide: 
 const { values } = parseArgs({
   options: {
     only: { type: 'string', default: '' },
-    rounds: { type: 'string', default: '3' },
+    rounds: { type: 'string', default: '5' },
     seconds: { type: 'string', default: '1.5' },
     set: { type: 'string', multiple: true },
     'without-etcd': { type: 'boolean' },
@@ -60,7 +60,7 @@ try {
   out.add('# Raft beside etcd', '', setting, '', METHOD, '', ...fullTable(results));
   const hotKey = only.test('hot key') ? await hotKeyTable(skein, effort) : [];
   if (hotKey.length > 0) out.add('', '## A hot key', '', ...hotKey);
-  const outages = only.test('killed leader') ? await outageTable(groups, 2 * effort.rounds - 1) : [];
+  const outages = only.test('killed leader') ? await outageTable(groups, effort.rounds) : [];
   if (outages.length > 0) out.add('', '## A killed leader', '', ...outages, '', OUTAGE_NOTE);
   if (out.keepAs('raft')) fillGuide([setting, '', ...shortTable(results), '', ...hotKey, '', ...outages]);
 } finally {

@@ -6,7 +6,7 @@ import type { Figures } from '../taking-turns.ts';
 export const MEMBERS = 3;
 export const VALUE = 'sixteen-byte-val';
 
-export type ReadMode = 'log' | 'index' | 'lease' | 'stale';
+export type ReadMode = 'log' | 'index' | 'lease' | 'stale' | 'after';
 
 /** One connection. A call rejects at an error, and a read also at another value than VALUE. */
 export interface StoreClient {

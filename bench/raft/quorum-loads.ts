@@ -29,6 +29,7 @@ export const LOADS: readonly QuorumLoad[] = [
   { name: 'reads, INDEX', reads: 1, goal: { rate: 20_000, timesEtcd: 3 } },
   { name: 'reads, LEASE', reads: 1, mode: 'lease', goal: { rate: 45_000 } },
   { name: 'reads at a follower, STALE', reads: 1, mode: 'stale', atFollower: true, goal: { rate: 40_000 } },
+  { name: 'reads at a follower that has the token, AFTER', reads: 1, mode: 'after', atFollower: true },
   { name: 'reads, LOG, 1 client', reads: 1, clients: 1, mode: 'log' },
   { name: 'reads, INDEX, 1 client', reads: 1, clients: 1 },
   { name: 'reads, LEASE, 1 client', reads: 1, clients: 1, mode: 'lease' },
@@ -91,7 +92,7 @@ function verdict({ load: { goal }, skein, etcd }: LoadResult): string {
   return `${rate}; ${judged(`≥ ${goal.timesEtcd} ×`, skein['rate'] >= goal.timesEtcd * etcd['rate'])}`;
 }
 
-const ratio = ({ skein, etcd }: LoadResult) => (etcd ? (skein['rate'] / etcd['rate']).toFixed(1) : '–');
+const ratio = ({ skein, etcd }: LoadResult) => (etcd ? (skein['rate'] / etcd['rate']).toFixed(2) : '–');
 const COLUMNS = ['a second', 'p50 ms', 'p99 ms', 'servers µs'];
 const cells = ({ rate, p50, p99, servers }: Figures) => [
   rate.toFixed(0),

@@ -8,7 +8,7 @@ const bulk = (text: string) => `$${text.length}\r\n${text}\r\n`;
 
 export class SkeinGroup implements MeasuredGroup {
   readonly name = 'Skein';
-  readonly modes = ['log', 'index', 'lease', 'stale'] as const;
+  readonly modes = ['log', 'index', 'lease', 'stale', 'after'] as const;
   readonly group = new RaftGroup();
   private readonly settings: Options;
 
@@ -35,9 +35,18 @@ export class SkeinGroup implements MeasuredGroup {
     return this.group.nodes.indexOf(await this.group.leader());
   }
 
+  private async argumentsOf(mode: ReadMode): Promise<string[]> {
+    if (mode !== 'after') return mode === 'stale' ? ['1000'] : [];
+    const writer = await (await this.group.leader()).connect();
+    await writer.must('SET', 'token', VALUE);
+    const token = await writer.must('CLIENT', 'TOKEN');
+    writer.close();
+    return [String(token)];
+  }
+
   async connect(member: number, mode: ReadMode): Promise<StoreClient> {
     const connection = await this.group.nodes[member].connect();
-    await connection.must('CLIENT', 'CONSISTENCY', mode, ...(mode === 'stale' ? [1000] : []));
+    await connection.must('CLIENT', 'CONSISTENCY', mode, ...(await this.argumentsOf(mode)));
     const call = async (request: string, expected: string) => {
       connection.send(request);
       const reply = await connection.nextReply();
