@@ -14,6 +14,9 @@ import type {
 
 export type Done = (error: Error | null) => void;
 
+/** The error of `RegionData.save` while the process writes another snapshot, such as that of BGSAVE. */
+export const SAVE_LATER = 'another snapshot is in progress';
+
 export interface StoredSnapshot {
   readonly head: SnapshotHead;
   readonly path: string;
@@ -56,7 +59,10 @@ export interface RegionStore {
 /** The other nodes of a region. Messages may be lost, repeated or late. A node must be able to answer a sender that is not among its members. */
 export interface Peers {
   send(message: Message): void;
-  /** Opens the file before it returns. The other side checks and syncs it at a `newSnapshotPath`, then calls `receiveSnapshot`. Always ends. */
+  /**
+   * Opens the file before it returns. The other side checks and syncs it at a `newSnapshotPath`, then calls `receiveSnapshot`. Always ends.
+   * A damaged file gives a DamageError, and does not arrive.
+   */
   sendSnapshot(offer: SnapshotOffer, path: string, done: Done): void;
   /** The members have changed. A removed node still gets a few messages, so that it learns of its removal. */
   setMembers(members: Members): void;
@@ -89,11 +95,10 @@ export interface RegionData {
   /** A split: the region keeps only these shards, and the others keep their keys. It does not lead at that time, and nothing else runs. */
   narrow(shards: ShardRange): void;
   /**
-   * Reads take tickets from two rising counters, after they have run. These are the newest tickets: of reads that wait for
-   * a majority's answer, and of reads that wait for a round.
+   * Reads take tickets from two rising counters, after they have run. This is the newest ticket: of reads that wait for
+   * a majority's answer (`index`), or for a round (`log`).
    */
-  indexReadTicket(): number;
-  logReadTicket(): number;
+  readTicket(kind: 'index' | 'log'): number;
   /** Called after each turn of the driver, and before it sends what ends a lease. The object is used again. */
   publish(status: RegionStatus): void;
 }

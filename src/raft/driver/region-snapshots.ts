@@ -1,11 +1,14 @@
 /** Takes snapshots and shortens the log; sends snapshots to followers, and installs the leader's. */
+import { DamageError } from '../../persistence/damage.ts';
+import { NO_BYTES } from '../core/raft-log.ts';
 import { NOBODY, type SnapshotHead, type SnapshotOffer } from '../core/raft-types.ts';
-import type { Done } from '../region-ports.ts';
+import { type Done, SAVE_LATER } from '../region-ports.ts';
 import type { DataDriver } from './data-driver.ts';
 import type { DriverContext } from './driver-context.ts';
 import type { LogWriter } from './log-writer.ts';
 
 const RETRY_ELECTIONS = 5;
+const POSTPONE_MS = 250;
 
 /** A snapshot that does not count yet. */
 interface Draft {
@@ -25,6 +28,7 @@ export class RegionSnapshots {
   /** The writer's `storedBytes` at the newest snapshot. */
   private coveredBytes = 0;
   private retryAtMs = -Infinity;
+  private postponedUntilMs = -Infinity;
   private sending = 0;
 
   constructor(region: DriverContext, writer: LogWriter, driver: DataDriver) {
@@ -54,10 +58,15 @@ export class RegionSnapshots {
     return new Error(this.writer.disk === 'full' ? 'the disk is full' : 'the disk has failed');
   }
 
+  private get isLogLong(): boolean {
+    return this.writer.storedBytes - this.coveredBytes >= this.region.host.limits.snapshotAfterBytes;
+  }
+
   private isDue(nowMs: number): boolean {
-    const { host, core } = this.region;
+    if (nowMs < this.postponedUntilMs) return false;
+    const { core } = this.region;
     if (this.waiting.length > 0) return true;
-    if (this.writer.storedBytes - this.coveredBytes < host.limits.snapshotAfterBytes) return false;
+    if (!this.isLogLong) return false;
     // a follower that gets the present snapshot will need the rounds behind it
     if (this.sending > 0 || nowMs < this.retryAtMs) return false;
     // while the data catches up, a snapshot would cover little of the log
@@ -76,7 +85,8 @@ export class RegionSnapshots {
         draft.head = position && { ...position, members: core.log.membersAt(position.index), shards };
       },
       (error) => {
-        if (error) this.drop(draft, error);
+        if (error?.message === SAVE_LATER) this.postpone(draft);
+        else if (error) this.drop(draft, error);
       },
     );
   }
@@ -99,6 +109,14 @@ export class RegionSnapshots {
     this.end(draft, null);
   }
 
+  private postpone(draft: Draft): void {
+    const { store, host } = this.region;
+    store.discard(draft.path);
+    this.draft = null;
+    this.waiting.push(...draft.waiting);
+    this.postponedUntilMs = host.nowMs() + POSTPONE_MS;
+  }
+
   private drop(draft: Draft, error: Error | null): void {
     const { store, host } = this.region;
     store.discard(draft.path);
@@ -117,6 +135,8 @@ export class RegionSnapshots {
     const { core, store, peers, host } = this.region;
     const { leadership } = core;
     if (!leadership || !store.snapshot) return;
+    // transfers that fail and overlap would put off the next snapshot for ever
+    if (this.sending > 0 && this.isLogLong) return;
     const to = leadership.takeSnapshotReceiver(nowMs);
     if (to === NOBODY) return;
     const { head, path } = store.snapshot;
@@ -125,9 +145,18 @@ export class RegionSnapshots {
     peers.sendSnapshot({ from: core.id, to, term: core.term, head }, path, (error) => {
       this.sending--;
       if (error) this.region.report(`could not send the snapshot to node ${to}: ${error.message}`);
-      this.retryAtMs = host.nowMs() + host.timing.electionMs;
+      else this.retryAtMs = host.nowMs() + host.timing.electionMs;
       leadership.snapshotEnded(to, error === null, host.nowMs());
+      if (error instanceof DamageError && store.snapshot?.path === path) this.replaceDamaged();
     });
+  }
+
+  /** Memory still has the data. */
+  private replaceDamaged(): void {
+    if (this.draft || this.waiting.length > 0) return;
+    // only a snapshot at a later round is adopted
+    if (this.driver.mayCut) this.region.core.leadership!.propose('noop', NO_BYTES);
+    this.request(() => {});
   }
 
   private consider(offer: SnapshotOffer, path: string, nowMs: number): void {
@@ -141,7 +170,8 @@ export class RegionSnapshots {
   private install(head: SnapshotHead, path: string): boolean {
     const { core, store } = this.region;
     // This node has missed splits. The new regions come first, so that no crash leaves this one with shards that its snapshot lacks.
-    while (this.region.shards.end > head.shards.end) this.region.splitOff(0);
+    while (this.region.shards.end > head.shards.end)
+      if (!this.writer.attempt(() => this.region.splitOff(0))) return false;
     if (!this.writer.attempt(() => store.adoptSnapshot(path, head))) return false;
     if (!this.writer.attempt(() => store.resetLog(head.index))) this.writer.giveUp('the old log could not be dropped');
     core.installed(head);

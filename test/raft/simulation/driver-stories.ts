@@ -315,6 +315,39 @@ export const STORIES = {
     group.until('two installations', () => group.countNotes('installed') === 2);
   },
 
+  'a disk that has no space for a missed split does not end the node'(group) {
+    group.node(3).crash();
+    group.wantedRegions = 2;
+    group.until('two regions', () => group.leader(1) !== undefined);
+    group.saveSnapshot(1);
+    group.restart(3);
+    const region = group.region(3);
+    const receive = region.receiveSnapshot.bind(region);
+    region.receiveSnapshot = (offer, path) => {
+      region.receiveSnapshot = receive;
+      group.node(3).disk.state = 'full';
+      receive(offer, path);
+    };
+    group.until('the full disk', () => group.countNotes('the disk is full') > 0);
+    group.node(3).disk.state = 'ok';
+  },
+
+  'transfers that keep failing do not keep the log from being shortened'(group) {
+    group.saveSnapshot(1);
+    const { peers, status } = group.region(1);
+    const { sendSnapshot } = peers;
+    const { snapshotIndex } = status;
+    peers.sendSnapshot = (_offer, _path, done) =>
+      group.node(1).after(3 * TIMING.electionMs, () => done(new Error('no space')));
+    for (let i = 0; i < 2; i++) {
+      group.join();
+      group.time.pass(2 * TIMING.electionMs);
+    }
+    group.conditions.snapshotAfterBytes = 1;
+    group.until('the next snapshot', () => status.snapshotIndex > snapshotIndex);
+    peers.sendSnapshot = sendSnapshot;
+  },
+
   'a new region outlives the only node that has made it'(group) {
     group.ask(1, set(3, 7));
     group.converge();

@@ -32,7 +32,12 @@ export function transportOf(settings: SettingsStore): Transport {
         checkServerIdentity: () => undefined,
       }),
     accept(raw) {
-      const socket = new tls.TLSSocket(raw, { isServer: true, secureContext: server, requestCert: true });
+      const socket = new tls.TLSSocket(raw, {
+        isServer: true,
+        secureContext: server,
+        requestCert: true,
+        rejectUnauthorized: true,
+      });
       // after the handshake, Node.js reports errors only by this event
       socket.on('_tlsError', () => socket.destroy());
       return socket.once('secure', () => certificateError(socket) && socket.destroy());
