@@ -43,6 +43,13 @@ export const CLUSTER_SETTINGS = [
   }),
   yesNo('cluster-allow-reads-when-down', 'no', 'Answer reads while the cluster is down.'),
   yesNo('cluster-allow-pubsubshard-when-down', 'yes', 'Allow sharded pub/sub while the cluster is down.'),
+  integer(
+    'cluster-slot-migration-log-max-len',
+    1000,
+    0,
+    LONG_MAX,
+    'Finished migrations that CLUSTER GETSLOTMIGRATIONS lists.',
+  ),
   size('cluster-link-sendbuf-limit', '0', 0, ULONG_MAX, 'Limit for unsent data on a link of the bus. 0 = no limit.', {
     unsigned: true,
   }),

@@ -420,6 +420,11 @@ export class CommandContext {
     return deadline >= 0 && deadline <= this.nowMs && !this.obeysMaster;
   }
 
+  /** See hidden-slots.ts. */
+  isHidden(ks: Keyspace, h: number): boolean {
+    return this.slots?.table.hidden.hasEntry(ks, h) === true;
+  }
+
   // ---- reporting changes
 
   /** Empties a database of a held shard; its memory is freed later, in steps. Returns the number of keys it had. */

@@ -3,8 +3,10 @@
  * policy. Without a match, the key has the policy of its shard. Objects never change. Each thread parses the setting again when
  * PROCESS.durabilityRules changes.
  */
+
 import { POLICY, type Policy } from '../journal/journal-memory.ts';
 import { KeyMatcher } from '../keyspace/key-matcher.ts';
+import { isMarkerKey } from '../keyspace/own-keys.ts';
 
 interface Rule {
   keys: KeyMatcher;
@@ -36,6 +38,8 @@ export class DurabilityRules {
 
   /** The policy of key buf[start, end) in database `db`. `usual`: the policy of its shard. */
   policyOf(db: number, buf: Uint8Array, start: number, end: number, usual: Policy): Policy {
+    // a marker must be in the journal if any key of its slot is
+    if (this.hasNone && isMarkerKey(buf, start, end)) return usual;
     for (const rule of this.rules) if (rule.keys.matches(db, buf, start, end)) return rule.policy;
     return usual;
   }

@@ -19,6 +19,7 @@ const expiredFields: number[] = [];
 export function removeExpiredKey(ctx: CommandContext, ks: Keyspace, db: number, h: number): boolean {
   if (!ctx.writes && ctx.process !== null && (ctx.process[PROCESS.state] & KEEPING_BITS) !== 0) return false;
   if (!ctx.leads(ks.shard)) return false;
+  if (!ctx.writes && ctx.isHidden(ks, h)) return false;
   // commands that write have waited for the journal at the gate, and need the key removed
   if (!ctx.writes && ctx.records.isBehind(ks.shard, ctx.nowMs)) return false;
   ks.key(h);

@@ -13,7 +13,13 @@ import {
 } from '../messages/background-tasks.ts';
 import { RdbFileWriter } from '../persistence/rdb-file-writer.ts';
 import { RdbOutput, type RdbSink } from '../persistence/rdb-output.ts';
-import { releaseSnapshot, SnapshotStopped, SnapshotWriter } from '../persistence/snapshot-writer.ts';
+import { EntryTooLarge, RestoreOutput } from '../persistence/restore-output.ts';
+import {
+  releaseSnapshot,
+  type SnapshotOutput,
+  SnapshotStopped,
+  SnapshotWriter,
+} from '../persistence/snapshot-writer.ts';
 import { ShardAccess } from '../shard/shard-access.ts';
 import { BackgroundPace } from './background-pace.ts';
 import { PipeSink } from './pipe-sink.ts';
@@ -75,6 +81,7 @@ class SaveRun {
     } catch (error) {
       if (error instanceof SnapshotStopped) this.result.problem = STOPPED;
       else if (error instanceof Error && 'syscall' in error) this.result.problem = error.message;
+      else if (error instanceof EntryTooLarge) this.result.problem = error.message;
       else throw error;
       this.open?.abandon();
       for (const { folder, finalName } of done) removeQuietly(this.files, `${folder}/${finalName}`);
@@ -88,7 +95,7 @@ class SaveRun {
   private writeFile({ shards, folder, workingName, finalName }: SaveFile): void {
     const file = new RdbFileWriter(this.files, `${folder}/${workingName}`);
     this.open = file;
-    this.write(shards, file);
+    this.write(shards, this.beginFile(shards, file));
     file.finish(folder, `${folder}/${finalName}`);
     this.open = null;
     this.result.fileBytes += file.bytes;
@@ -97,16 +104,22 @@ class SaveRun {
   private writePipe(target: SavePipe): void {
     const sink = new PipeSink(target, this.access, this.pace);
     this.pace.isHurried = true;
-    this.write(target.shards, sink);
+    const { shards, asCommands } = target;
+    this.write(shards, asCommands ? new RestoreOutput(sink, this.task.packs) : this.beginFile(shards, sink));
     sink.finish();
     this.result.fileBytes += sink.bytes;
   }
 
-  private write(shards: readonly number[], sink: RdbSink): void {
-    const { task, access, pace, result } = this;
+  private beginFile(shards: readonly number[], sink: RdbSink): RdbOutput {
+    const { task } = this;
     const output = new RdbOutput(sink, task.packs, task.withChecksum);
     for (const [name, value] of task.aux) output.aux(name, value);
     if (shards.includes(0)) for (const code of task.libraries) output.library(code);
+    return output;
+  }
+
+  private write(shards: readonly number[], output: SnapshotOutput): void {
+    const { task, access, pace, result } = this;
     const rules = new DurabilityRules(task.rules);
     const writer = new SnapshotWriter(
       output,

@@ -127,7 +127,7 @@ export class KeySampler {
   isAllowed(ks: Keyspace, db: number, h: number, rules: RuleLimits): boolean {
     if (this.policy.onlyVolatile && ks.deadlineOf(h) < 0) return false;
     ks.key(h);
-    if (this.isKept(ks, db)) return false;
+    if (this.isKept(ks, db, h)) return false;
     if (rules.limits.length === 0) return true;
     const limit = rules.limitOf(db, ks.kBuf, ks.kStart, ks.kEnd);
     if (this.own !== null) return limit === this.own;
@@ -136,8 +136,12 @@ export class KeySampler {
   }
 
   /** For the key in the registers. Without its session a request could run twice; without its history a key would show wrong values. */
-  private isKept({ kBuf, kStart, kEnd }: Keyspace, db: number): boolean {
-    const isKept = isSessionKey(kBuf, kStart, kEnd) || this.ctx.versions!.belongsToHistory(db, kBuf, kStart, kEnd);
+  private isKept(ks: Keyspace, db: number, h: number): boolean {
+    const { kBuf, kStart, kEnd } = ks;
+    const isKept =
+      isSessionKey(kBuf, kStart, kEnd) ||
+      this.ctx.versions!.belongsToHistory(db, kBuf, kStart, kEnd) ||
+      this.ctx.isHidden(ks, h);
     this.hasMetKept ||= isKept;
     return isKept;
   }

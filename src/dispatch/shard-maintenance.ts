@@ -16,6 +16,8 @@ import { INTEREST, PROCESS, SHARD, SHARD_F64, type ShardHeader, STATE, WAIT_BITS
 const STEPS_PER_SLICE = 32;
 /** Most milliseconds of a tick. */
 const TICK_BUDGET_MS = 1;
+/** An expired key of a hidden slot moves back in the heap by this much, so the keys behind it expire. Its entry keeps the deadline. */
+const HIDDEN_DELAY_MS = 1000;
 
 export interface ShardMaintenanceParts {
   ctx: CommandContext;
@@ -129,11 +131,14 @@ export class ShardMaintenance {
     let steps = STEPS_PER_SLICE;
     for (let db = 0; db < ks.databases && steps > 0; db++) {
       while (steps > 0 && ks.deadlines.firstDeadline(db) <= now) {
+        const h = ks.deadlines.firstEntry(db);
+        if (ctx.isHidden(ks, h)) ks.deadlines.update(db, 0, now + HIDDEN_DELAY_MS);
         // the journal is behind: continue in a later tick
-        if (!removeExpiredKey(ctx, ks, db, ks.deadlines.firstEntry(db))) return this.expired(false);
+        else if (!removeExpiredKey(ctx, ks, db, h)) return this.expired(false);
         steps--;
       }
       while (steps > 0 && ks.fieldDeadlines.firstDeadline(db) <= now) {
+        if (ctx.isHidden(ks, ks.fieldDeadlines.firstEntry(db))) break;
         const fields = removeExpiredFields(ctx, ks, db, steps);
         if (fields === 0) return this.expired(false);
         steps -= fields;

@@ -1,7 +1,8 @@
-/** Names of the keys that the server writes by itself: sessions of CLIENT ONCE, and histories. All texts are latin1. */
+/** Names of the keys that the server writes by itself: sessions of CLIENT ONCE, histories, and markers of slots. All texts are latin1. */
 import { SLOTS, slotOf } from './slot.ts';
 
 const SESSION_PREFIX = 'skein:once:';
+const MARKER_PREFIX = 'skein:slot-copy:';
 const HISTORY_NAME = /^\{[^}]+\}:history(:|$)/;
 const HASH_TAG = /^[^{]*\{([^}]+)\}/;
 
@@ -11,8 +12,21 @@ export function sessionKey(session: string, user: string): Buffer {
 }
 
 export function isSessionKey(buf: Buffer, start: number, end: number): boolean {
-  if (end - start < SESSION_PREFIX.length) return false;
-  for (let i = 0; i < SESSION_PREFIX.length; i++) if (buf[start + i] !== SESSION_PREFIX.charCodeAt(i)) return false;
+  return beginsWith(SESSION_PREFIX, buf, start, end);
+}
+
+/** Cluster mode: while this key exists, the other keys of its slot are only a copy (src/net/slot-migration/import-marks.ts). */
+export function markerKey(slot: number): Buffer {
+  return Buffer.from(`${MARKER_PREFIX}{${numberInSlot(slot)}}`, 'latin1');
+}
+
+export function isMarkerKey(buf: Uint8Array, start: number, end: number): boolean {
+  return beginsWith(MARKER_PREFIX, buf, start, end);
+}
+
+function beginsWith(prefix: string, buf: Uint8Array, start: number, end: number): boolean {
+  if (end - start < prefix.length) return false;
+  for (let i = 0; i < prefix.length; i++) if (buf[start + i] !== prefix.charCodeAt(i)) return false;
   return true;
 }
 
@@ -39,12 +53,15 @@ export function isHistoryKey(buf: Buffer, start: number, end: number): boolean {
 /** By slot: the lowest positive number whose text is in it; 0: not found yet. */
 let numbers: Int32Array | null = null;
 let lastNumber = 0;
+const digits = Buffer.alloc(8);
+const ZERO = 48;
 
 function numberInSlot(slot: number): number {
   numbers ??= new Int32Array(SLOTS);
   while (numbers[slot] === 0) {
-    const text = Buffer.from(String(++lastNumber));
-    numbers[slotOf(text, 0, text.length)] ||= lastNumber;
+    let start = digits.length;
+    for (let rest = ++lastNumber; rest > 0; rest = Math.floor(rest / 10)) digits[--start] = ZERO + (rest % 10);
+    numbers[slotOf(digits, start, digits.length)] ||= lastNumber;
   }
   return numbers[slot];
 }

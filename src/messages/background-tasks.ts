@@ -21,6 +21,8 @@ export interface SavePipe {
   workers: readonly number[];
   /** A reader is removed if writes of clients would wait for it. */
   dropsSlowReaders: boolean;
+  /** For a slot migration: RESTORE commands instead of a file. `SaveTask.roots` are then the tables of slots. */
+  asCommands?: boolean;
 }
 
 /** Writes a snapshot that has begun into RDB files, all or none. */

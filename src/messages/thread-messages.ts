@@ -29,6 +29,7 @@ import type { ReplicaPlace } from '../replication/replica-table.ts';
 import type { ReplicationMemory } from '../replication/replication-memory.ts';
 import type { ScriptStoreMemory } from '../scripting/script-store.ts';
 import type { SharedMemory } from '../shard/shared-memory.ts';
+import type { ImportWork, MigrationRequest } from './migration-messages.ts';
 import type { RaftRequest } from './raft-requests.ts';
 import type { RegionToWorker } from './region-messages.ts';
 import type { RoutingFromWorker, RoutingToWorker } from './routing-messages.ts';
@@ -133,6 +134,8 @@ export type ToWorker =
   | { kind: 'follow'; hasNewMaster: boolean }
   /** Delete the keys of slots that this node has lost, or all data. Answer: `slots-dropped`. */
   | { kind: 'drop-slots'; slots: SlotRange[] | 'all' }
+  /** Answer: `import-worked`. */
+  | { kind: 'import-work'; request: number; work: ImportWork }
   | SyncToWorker
   | RegionToWorker
   | RoutingToWorker
@@ -168,6 +171,7 @@ export type FromWorker =
   | { kind: 'full-sync'; replica: WaitingReplica }
   /** A replica is online, or has gone. */
   | { kind: 'replicas-changed' }
+  | { kind: 'import-worked'; request: number; problem: string | null }
   | SyncFromWorker
   | RoutingFromWorker
   /** During a failover: the new master has accepted this server as its replica, or `problem` says why not. */
@@ -203,6 +207,7 @@ export type AcceptorRequest =
   /** CLIENT PAUSE until unix ms `endMs`; 0 ends the pause. Gets its reply when the change is in force on all threads. */
   | { kind: 'pause'; endMs: number; all: boolean }
   | { kind: 'abort-shutdown' }
+  | { kind: 'slot-migration'; request: MigrationRequest }
   | { kind: 'raft'; request: RaftRequest }
   /** Each order gets a reply. Those of one EXEC come together. */
   | { kind: 'cluster'; orders: BusOrder[] }

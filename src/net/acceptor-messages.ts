@@ -57,6 +57,7 @@ export function acceptorHandlers(acceptor: Acceptor): MessageHandlers<FromWorker
     cluster: async (message) => {
       for (const reply of await acceptor.cluster!.answer(message.orders)) answer(message)(reply);
     },
+    'slot-migration': async (message) => answer(message)(await acceptor.cluster!.migrations.answer(message.request)),
     'handed-over': ({ problem }) => acceptor.failover.answered(problem),
     'begin-sync': (order) => new SyncRun(acceptor, order).run(),
     'replicas-changed': () => {
@@ -75,6 +76,7 @@ export function acceptorHandlers(acceptor: Acceptor): MessageHandlers<FromWorker
       'sync-loaded': ignore,
       'data-swapped': ignore,
       'region-stepped': ignore,
+      'import-worked': ignore,
       'slots-dropped': ignore,
       'rings-added': ignore,
       'ring-checked': ignore,

@@ -12,6 +12,7 @@ import { ServerSamples } from '../admin/server-samples.ts';
 import type { LoadedSettings } from '../admin/settings-parser.ts';
 import { SettingsStore, type SettingValues } from '../admin/settings-store.ts';
 import { REDIS_VERSION } from '../admin/version.ts';
+import type { CommandTable } from '../command-api/command.ts';
 import { setHistoryRules } from '../command-api/history-rules.ts';
 import { threadUsers } from '../command-api/thread-users.ts';
 import { usageConflict } from '../commands/server/key-usage-setting.ts';
@@ -109,7 +110,9 @@ export class Acceptor {
   readonly raft: RaftNode | null;
   /** Null: cluster mode is off. */
   cluster: ClusterMember | null = null;
-  private readonly saves: Float64Array;
+  readonly commands: CommandTable;
+  /** Words of SAVE. */
+  readonly saves: Float64Array;
   /** The highest thread number, that of the journal thread. */
   private readonly threads: number;
   private readonly startedMs: number;
@@ -149,7 +152,8 @@ export class Acceptor {
     const workers = shared.mostWorkers;
     this.threads = FIRST_WORKER + workers;
     const access = (this.access = new ShardAccess(shared, ACCEPTOR, this.threads));
-    const users = threadUsers(memory.users, commandsNamedBy(settings.text('rename-command')), settings, access);
+    this.commands = commandsNamedBy(settings.text('rename-command'));
+    const users = threadUsers(memory.users, this.commands, settings, access);
     const problem = loadUsers(settings, users);
     if (problem !== null) startup.fatal(`The users cannot be loaded: ${problem}`);
     if (settings.flag('appendonly')) noteClaim(access.process, claimNumber(dataDirectory.place));

@@ -2,7 +2,6 @@
 
 import type { Server, Socket } from 'node:net';
 import type { ToWorker } from '../messages/thread-messages.ts';
-import { dropSlots } from './cluster/dropped-slots.ts';
 import { listenUnix } from './listener.ts';
 import type { MessageHandlers } from './message-handlers.ts';
 import { endIfIdle } from './pool/worker-end.ts';
@@ -86,7 +85,11 @@ export function workerHandlers(worker: WorkerThread): MessageHandlers<ToWorker> 
     },
     'load-sync': (request) => loader.loadSync(request),
     'swap-data': (swap) => swapData(worker, swap),
-    'drop-slots': ({ slots }) => dropSlots(worker, slots),
+    'drop-slots': async ({ slots }) => (await import('./cluster/dropped-slots.ts')).dropSlots(worker, slots),
+    'import-work': async ({ request, work }) => {
+      const { doImportWork } = await import('./slot-migration/import-work.ts');
+      control.send({ kind: 'import-worked', request, problem: await doImportWork(worker, work) });
+    },
     'sync-ended': ({ failure }) => worker.masterLink!.syncEnded(failure),
     'sync-step': ({ client, step }) => feeds.takeStep(client, step),
     'check-subscriptions': () => {

@@ -35,6 +35,11 @@ export interface SnapshotShard {
   deadlines: readonly number[];
 }
 
+/** A file, or commands (restore-output.ts). */
+export interface SnapshotOutput extends Pick<RdbOutput, 'out' | 'selectDb' | 'flushIfLarge' | 'longString' | 'end'> {
+  beginEntry?(): void;
+}
+
 /** Decides how fast a snapshot is written. */
 export interface SnapshotPace {
   steadyMs(): number;
@@ -72,7 +77,7 @@ export class SnapshotWriter {
   longestSliceMs = 0;
   /** See RdbValueWriter. */
   forStock = false;
-  private readonly output: RdbOutput;
+  private readonly output: SnapshotOutput;
   private readonly pace: SnapshotPace;
   private readonly leavesOut: LeavesOut;
   private readonly usage: SavedUsage | null;
@@ -83,7 +88,7 @@ export class SnapshotWriter {
   /** Is a value half written? */
   private inValue = false;
 
-  constructor(output: RdbOutput, pace: SnapshotPace, leavesOut: LeavesOut, usage: SavedUsage | null = null) {
+  constructor(output: SnapshotOutput, pace: SnapshotPace, leavesOut: LeavesOut, usage: SavedUsage | null = null) {
     this.output = output;
     this.pace = pace;
     this.leavesOut = leavesOut;
@@ -162,6 +167,7 @@ export class SnapshotWriter {
   private writeHead(): void {
     const { value } = this;
     const { out } = this.output;
+    this.output.beginEntry?.();
     if (value.deadline !== NO_DEADLINE) {
       out.byte(RDB_OPCODE.expireTimeMs);
       out.millis(value.deadline);

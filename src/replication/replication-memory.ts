@@ -66,7 +66,7 @@ export function createReplicationMemory(workers: number, id: string, mostBytes =
   const words = new StreamWords(memory);
   words.ids.write(id + '0'.repeat(ID_DIGITS), 'latin1');
   words.f64[words.secondOffset] = -1;
-  words.f64[words.slowest] = Number.POSITIVE_INFINITY;
+  words.f64[words.slowest] = words.f64[words.exported] = Number.POSITIVE_INFINITY;
   words.i32[words.db] = -1;
   return memory;
 }
@@ -116,6 +116,8 @@ export class StreamWords implements ChainWords {
   readonly slowest = MASTER_DOUBLE + 3;
   /** Unix ms until which a shutdown waits for replicas; 0: none waits. */
   readonly shutdownMs = MASTER_DOUBLE + 4;
+  /** The least position that a slot migration still reads; Infinity: there is none. */
+  readonly exported = MASTER_DOUBLE + 5;
   /** Both ids, in latin1. */
   readonly ids: Buffer;
 

@@ -39,6 +39,7 @@ export class StreamLog extends ChainAppender {
   private readonly reader: ChainReader;
   private readonly memory: ReplicationMemory;
   private readonly ringWorker: (worker: number) => void;
+  private readonly exports = new Map<object, number>();
   private hasAppended = false;
   /** The chain that this thread's place belongs to. */
   private era = 0;
@@ -68,10 +69,10 @@ export class StreamLog extends ChainAppender {
     this.words.f64[this.words.backlogBytes] = bytes;
   }
 
-  /** The backlog, the change feed and the replicas need the bytes from this position on. */
+  /** The backlog, the change feed, the replicas and slot migrations need the bytes from this position on. */
   private neededFrom(): number {
-    const { f64, head, slowest } = this.words;
-    return Math.min(f64[head] - Math.max(this.backlogBytes, this.marks.feedBytes), f64[slowest]);
+    const { f64, head, slowest, exported } = this.words;
+    return Math.min(f64[head] - Math.max(this.backlogBytes, this.marks.feedBytes), f64[slowest], f64[exported]);
   }
 
   /** An operation that is larger than the memory overwrites its own beginning: it succeeds, and all replicas need a snapshot. */
@@ -298,6 +299,13 @@ export class StreamLog extends ChainAppender {
     Atomics.add(this.words.i32, this.words.feeders + worker, by);
   }
 
+  /** Only on the acceptor: a slot migration needs the stream from `position` on. Null: it needs it no more. */
+  keepFor(reader: object, position: number | null): void {
+    if (position === null) this.exports.delete(reader);
+    else this.exports.set(reader, position);
+    this.locked(() => (this.words.f64[this.words.exported] = Math.min(...this.exports.values())));
+  }
+
   // ---- the change feed
 
   history(): KeptHistory {
@@ -452,7 +460,7 @@ export class StreamLog extends ChainAppender {
    */
   close(next: string): boolean {
     return this.locked(() => {
-      if (this.replicas.all().length > 0 || this.marks.feedBytes > 0) return false;
+      if (this.replicas.all().length > 0 || this.marks.feedBytes > 0 || this.exports.size > 0) return false;
       const { i32, f64, ids, secondOffset, isOpen } = this.words;
       i32[isOpen] = 0;
       ids.write(next + '0'.repeat(ID_DIGITS), 'latin1');

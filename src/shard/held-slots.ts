@@ -1,4 +1,5 @@
 /** Where the keys of a cluster node are. Call these under all latches, or while no command runs. */
+import type { Keyspace } from '../keyspace/keyspace.ts';
 import { SLOTS } from '../keyspace/slot.ts';
 import type { ShardAccess } from './shard-access.ts';
 
@@ -13,4 +14,9 @@ export function slotsWithKeys({ spaces, shardOfSlot }: ShardAccess): number[] {
 export function databaseWithKeys({ spaces }: ShardAccess): number {
   for (let db = 1; db < spaces[0].databases; db++) if (spaces.some((ks) => ks.count(db) > 0)) return db;
   return -1;
+}
+
+/** The entry of a key in database 0, or 0. The latch of its shard is enough. */
+export function entryOf(ks: Keyspace, key: Buffer): number {
+  return ks.find(0, ks.hasher.hash(key, 0, key.length), key, 0, key.length);
 }

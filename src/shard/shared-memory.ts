@@ -22,6 +22,7 @@ import { SNAPSHOT_GAUGE_WORDS } from '../../native-free-shm/snapshot-memory-gaug
 import { rootsBytes } from '../keyspace/keyspace.ts';
 import { createSlotMap, SLOTS } from '../keyspace/slot.ts';
 import { createRaftMemory, type RaftMemory } from '../raft/raft-memory.ts';
+import { HIDDEN_SLOTS_BYTES } from './hidden-slots.ts';
 import { createInterestMemory, type InterestMemory } from './interest-memory.ts';
 import { createShardOwners } from './shard-owners.ts';
 import { createVersionMemory } from './shard-versions.ts';
@@ -215,7 +216,7 @@ export interface SharedMemory {
   /** Null: Raft is off. */
   raft: RaftMemory | null;
   /** See slot-table.ts. Null: cluster mode is off. */
-  slotTable: { layout: SharedArrayBuffer; holds: SharedArrayBuffer } | null;
+  slotTable: { layout: SharedArrayBuffer; holds: SharedArrayBuffer; hidden: SharedArrayBuffer } | null;
 }
 
 const GIB = 2 ** 30;
@@ -271,7 +272,11 @@ export function createSharedMemory(options: SharedMemoryOptions): SharedMemory {
     owners: createShardOwners(options.shards, options.workers),
     raft: options.hasRaft ? createRaftMemory(options.shards) : null,
     slotTable: options.isCluster
-      ? { layout: sparseBytes(SLOT_LAYOUT_BYTES), holds: new SharedArrayBuffer((2 + SLOTS) * 4) }
+      ? {
+          layout: sparseBytes(SLOT_LAYOUT_BYTES),
+          holds: new SharedArrayBuffer((2 + SLOTS) * 4),
+          hidden: new SharedArrayBuffer(HIDDEN_SLOTS_BYTES),
+        }
       : null,
   };
 }

@@ -7,9 +7,11 @@
  * A change takes no latch. It raises the generation of the state word, so each command that has no latches yet passes the gate again.
  * A thread that takes a shard's latch after the change has seen the last command that ran there by the old table.
  */
+
 import { DOORBELL_WORDS, Doorbell } from '../../native-free-shm/doorbell.ts';
 import { SharedJson } from '../../native-free-shm/shared-json.ts';
 import { SLOTS } from '../keyspace/slot.ts';
+import { HiddenSlots } from './hidden-slots.ts';
 import { ShardOwners } from './shard-owners.ts';
 import { FIRST_WORKER, PROCESS, type SharedMemory, STATE_GENERATION } from './shared-memory.ts';
 
@@ -42,6 +44,7 @@ const FIRST_SLOT = 2;
 const FULL_HOLD = 1 << 16;
 
 export class SlotTable {
+  readonly hidden: HiddenSlots;
   private readonly json: SharedJson<SlotLayout>;
   private readonly holds: Int32Array;
   private readonly process: Int32Array;
@@ -51,6 +54,7 @@ export class SlotTable {
   constructor(shared: Pick<SharedMemory, 'slotTable' | 'process' | 'owners'>) {
     this.json = new SharedJson(shared.slotTable!.layout);
     this.holds = new Int32Array(shared.slotTable!.holds);
+    this.hidden = new HiddenSlots(shared.slotTable!.hidden);
     this.process = new Int32Array(shared.process);
     this.owners = new ShardOwners(shared.owners);
   }

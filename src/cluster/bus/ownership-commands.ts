@@ -75,14 +75,22 @@ function setOwner(state: BusState, slot: number, owner: KnownNode, hasKeys: bool
   if (givesAway && myself.slots.length === 0 && state.settings.allowsReplicaMigration) followSuccessor(state, owner);
 }
 
-export function takeSlots(state: BusState, ranges: SlotRange[], id: string, sourceEpoch: number): string | undefined {
+export function takeSlots(
+  state: BusState,
+  ranges: SlotRange[],
+  id: string,
+  sourceEpoch: number,
+  mostEpoch = Number.POSITIVE_INFINITY,
+): string | undefined {
   const source = state.find(id);
   if (!state.myself.isMaster) return ONLY_MASTERS;
   if (source === undefined) return `Unknown node ${id}`;
   const slots = normalize(ranges);
   const foreign = subtract(slots, source.slots);
   if (foreign.length > 0) return `Slot ${foreign[0][0]} is not served by node ${id}`;
-  setOwnEpoch(state, Math.max(state.currentEpoch, sourceEpoch) + 1);
+  const epoch = Math.max(state.currentEpoch, sourceEpoch) + 1;
+  if (epoch > mostEpoch) return 'The epoch of the source is too old';
+  setOwnEpoch(state, epoch);
   assignSlots(state, slots, state.myself);
 }
 

@@ -42,6 +42,7 @@ import {
   clusterSlots,
   inCluster,
 } from './cluster-topology.ts';
+import { MIGRATION_COMMANDS } from './migration-commands.ts';
 import { askNext, replicaReads } from './redirect-options.ts';
 import { countKeysInSlot, getKeysInSlot, keySlot, shardOfSlotArgument } from './slot-keys.ts';
 import { slotStats } from './slot-stats.ts';
@@ -207,7 +208,13 @@ function helpLines({ name, summary, arguments: parts = [] }: CommandSpec): strin
   return [[name.toUpperCase(), ...parts.map((part) => `<${part.name}>`)].join(' '), `    ${summary}`];
 }
 
-const HELP = helpCommand('CLUSTER', '5.0.0', 'cluster', [], [...REPORTS, ...OF_BUS, ...OF_RAFT].flatMap(helpLines));
+const HELP = helpCommand(
+  'CLUSTER',
+  '5.0.0',
+  'cluster',
+  [],
+  [...REPORTS, ...OF_BUS, ...MIGRATION_COMMANDS, ...OF_RAFT].flatMap(helpLines),
+);
 
 /** These commands prevent redirects. With cluster-ports every node serves every key, so they have nothing to change. */
 function redirectOption(
@@ -232,6 +239,7 @@ export const CLUSTER_COMMANDS: CommandSpec[] = [
     ...REPORTS,
     ...OF_RAFT,
     ...OF_BUS,
+    ...MIGRATION_COMMANDS,
     { ...HELP, session: inCluster(HELP.session!) },
   ]),
   redirectOption('asking', ['fast'], 'Allows the next command on a slot that is being imported.', askNext),

@@ -86,7 +86,7 @@ export function scan(ctx: CommandContext, args: Args, reply: ReplyWriter): void 
     for (const h of bucket) {
       if (ctx.isExpired(ks, h)) {
         removeExpiredKey(ctx, ks, ctx.db, h);
-      } else if (isWanted(ks, h, args)) {
+      } else if (isWanted(ks, h, args) && !ctx.isHidden(ks, h)) {
         entries.push(h);
         owners.push(ks);
       }
@@ -121,7 +121,7 @@ export function keys(ctx: CommandContext, args: Args, reply: ReplyWriter): void 
   const entries: number[] = [];
   const owners: Keyspace[] = [];
   forEachEntry(reportedSpaces(ctx, hasHashTag(ctx, args, 1)), ctx.db, (ks, h) => {
-    if (ctx.isExpired(ks, h) || !matches(ks, h, pattern)) return;
+    if (ctx.isExpired(ks, h) || !matches(ks, h, pattern) || ctx.isHidden(ks, h)) return;
     entries.push(h);
     owners.push(ks);
   });
@@ -148,8 +148,9 @@ export function randomkey(ctx: CommandContext, _args: Args, reply: ReplyWriter):
     const ks = randomShard(ctx);
     if (ks === null) return reply.null();
     const h = ks.randomEntry(ctx.db, ctx.random32);
-    if (!ctx.isExpired(ks, h)) return replyKey(reply, ks, h);
-    if (!removeExpiredKey(ctx, ks, ctx.db, h)) kept++;
+    if (ctx.isHidden(ks, h)) kept++;
+    else if (!ctx.isExpired(ks, h)) return replyKey(reply, ks, h);
+    else if (!removeExpiredKey(ctx, ks, ctx.db, h)) kept++;
   }
   anyLiveKey(ctx, reply);
 }
@@ -160,7 +161,7 @@ function anyLiveKey(ctx: CommandContext, reply: ReplyWriter): void {
   let chosen = 0;
   let owner = ctx.ks;
   forEachEntry(reportedSpaces(ctx), ctx.db, (ks, h) => {
-    if (ctx.isExpired(ks, h) || ctx.random32() % ++seen !== 0) return;
+    if (ctx.isExpired(ks, h) || ctx.isHidden(ks, h) || ctx.random32() % ++seen !== 0) return;
     chosen = h;
     owner = ks;
   });

@@ -11,6 +11,7 @@ import type { ReplyWriter } from '../../resp/reply-writer.ts';
 export function dbsize(ctx: CommandContext, _args: Args, reply: ReplyWriter): void {
   let keys = 0;
   for (const ks of reportedSpaces(ctx)) keys += ks.count(ctx.db);
+  if (ctx.slots !== null) keys -= ctx.slots.table.hidden.countKeys(ctx.spaces, ctx.shardOfSlot);
   reply.integer(keys);
 }
 

@@ -42,11 +42,14 @@ export class ClusterEffects {
 
   /** Runs beside later outputs: a new slot table must not wait for millions of keys. */
   dropKeys(slots: SlotRange[] | 'all'): void {
-    const { supervisor } = this.acceptor;
-    this.keysDropped = this.keysDropped.then(() => {
+    const { supervisor, access } = this.acceptor;
+    const hidden = slots === 'all' ? [] : slots;
+    access.slotTable!.hidden.add(hidden);
+    this.keysDropped = this.keysDropped.then(async () => {
       const done = supervisor.next(0, 'slots-dropped');
       supervisor.send(0, { kind: 'drop-slots', slots });
-      return done;
+      await done;
+      access.slotTable!.hidden.remove(hidden);
     });
   }
 

@@ -3,11 +3,12 @@
  *
  * Invariant: outputs run one after the other. So the role changes between the right two slot tables, and a reply follows its effects.
  */
+
 import { dirname, resolve } from 'node:path';
 import { Worker } from 'node:worker_threads';
 import { SharedJson } from '../../../native-free-shm/shared-json.ts';
 import type { BusReply, BusView, ClusterConfig } from '../../cluster/bus/bus-types.ts';
-import { rangesOf } from '../../cluster/bus/slot-ranges.ts';
+import { rangesOf, subtract } from '../../cluster/bus/slot-ranges.ts';
 import type { BusOrder } from '../../cluster/bus-orders.ts';
 import { busTopology } from '../../cluster/bus-topology.ts';
 import type { SlotRange, TopologyTable } from '../../cluster/topology.ts';
@@ -17,6 +18,7 @@ import { databaseWithKeys, slotsWithKeys } from '../../shard/held-slots.ts';
 import { underAllLatchesSoon } from '../../threads/all-latches.ts';
 import { threadUrl } from '../../threads/module-url.ts';
 import type { Acceptor } from '../acceptor.ts';
+import { SlotMigrations } from '../slot-migration/slot-migrations.ts';
 import { clusterConflict, replicationAddress } from './bus-settings.ts';
 import { ClusterEffects } from './cluster-effects.ts';
 import type {
@@ -33,12 +35,12 @@ export class ClusterMember {
   /** As the workers see it. `open` sets it. */
   view!: BusView;
   readonly effects: ClusterEffects;
+  readonly migrations: SlotMigrations;
   private readonly acceptor: Acceptor;
   private readonly topology: TopologyTable;
   private readonly thread: Worker;
   private readonly opened = Promise.withResolvers<BusView>();
   private readonly started = Promise.withResolvers<void>();
-  private readonly listeners: ((view: BusView) => void)[] = [];
   private readonly waiting = new Map<number, (reply: BusReply) => void>();
   private outputs = Promise.resolve();
   private requests = 0;
@@ -48,6 +50,7 @@ export class ClusterMember {
     const { settings, startup, memory, supervisor } = acceptor;
     this.acceptor = acceptor;
     this.effects = new ClusterEffects(acceptor);
+    this.migrations = new SlotMigrations(acceptor);
     this.topology = new SharedJson(memory.topology);
     const conflict = clusterConflict(settings);
     if (conflict !== null) startup.fatal(conflict);
@@ -84,20 +87,17 @@ export class ClusterMember {
   /** The data is loaded: the node joins the bus. */
   async start(): Promise<void> {
     const { access, startup } = this.acceptor;
+    const copies = await this.migrations.sweep();
     let db = -1;
     let slots: SlotRange[] = [];
     await underAllLatchesSoon(access, () => {
       db = databaseWithKeys(access);
-      slots = rangesOf(slotsWithKeys(access));
+      slots = subtract(rangesOf(slotsWithKeys(access)), copies);
     });
     if (db > 0)
       startup.fatal(`You can't have keys in a DB different than DB 0 when in Cluster mode: DB ${db} has some`);
     await this.send([{ name: 'adopt-slots', slots }]);
     this.started.resolve();
-  }
-
-  onView(listener: (view: BusView) => void): void {
-    this.listeners.push(listener);
   }
 
   // ---- commands
@@ -109,6 +109,8 @@ export class ClusterMember {
 
   /** The commands of a client, several after EXEC. Returns their replies: RESP in latin1. */
   async answer(orders: readonly BusOrder[]): Promise<string[]> {
+    if (orders.some((order) => 'slot' in order && this.migrations.isMoving(order.slot)))
+      return orders.map(() => '-ERR The slot is being moved by CLUSTER MIGRATESLOTS\r\n');
     return (await this.run(orders)).map(respOf);
   }
 
@@ -182,7 +184,7 @@ export class ClusterMember {
     // first, because a client that has read `cluster_state:ok` must be served
     this.acceptor.access.slotTable!.publish(view);
     if (!this.topology.write(busTopology(view))) throw new Error('the topology table is full');
-    for (const listener of this.listeners) listener(view);
+    this.migrations.checkView();
   }
 }
 

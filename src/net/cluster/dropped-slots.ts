@@ -1,21 +1,37 @@
 /** On worker 0: deletes data that the node no longer has a right to. Journal, replicas and watching clients see it as commands. */
+
 import { hasSlot, slotsIn } from '../../cluster/bus/slot-ranges.ts';
 import type { SlotRange } from '../../cluster/topology.ts';
 import { DONE } from '../../dispatch/executor.ts';
 import { pause } from '../../env/pauses.ts';
 import { Args } from '../../resp/args.ts';
 import { PROCESS_BITS, STATE } from '../../shard/shared-memory.ts';
-import { deleteSlotKeys } from '../migrate/slot-deletion.ts';
+import { deleteMarkers, deleteSlotKeys } from '../migrate/slot-deletion.ts';
+import { writeMarkers } from '../slot-migration/import-work.ts';
 import type { WorkerThread } from '../worker-thread.ts';
 
 const HOLDING_BITS = STATE.loading | STATE.shuttingDown | STATE.snapshotFull;
 const RETRY_MS = 1;
 
 export async function dropSlots(worker: WorkerThread, slots: SlotRange[] | 'all'): Promise<void> {
-  const isForeign = (slot: number) => !hasSlot(worker.access.slotTable!.layout()!.nodes[0].slots as SlotRange[], slot);
   if (slots === 'all') await flush(worker);
-  else await deleteSlotKeys(worker, slotsIn(slots), isForeign);
+  else await dropKeys(worker, slots);
   worker.control.send({ kind: 'slots-dropped' });
+}
+
+async function dropKeys(worker: WorkerThread, slots: SlotRange[]): Promise<void> {
+  const { access, shardSteps } = worker;
+  const isForeign = (slot: number) => !hasSlot(access.slotTable!.layout()!.nodes[0].slots as SlotRange[], slot);
+  const filled: number[] = [];
+  for (const slot of slotsIn(slots))
+    if ((await shardSteps.read(access.shardOfSlot[slot], (ks) => ks.slots!.count(0, slot))) > 0) filled.push(slot);
+  // with markers, a restarted node or a promoted replica finishes the work. A full node deletes without them
+  await writeMarkers(worker, filled, STATE.snapshotFull);
+  await deleteSlotKeys(worker, filled, isForeign);
+  await deleteMarkers(
+    worker,
+    filled.filter((slot) => !isForeign(slot)),
+  );
 }
 
 async function flush(worker: WorkerThread): Promise<void> {

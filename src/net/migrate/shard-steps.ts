@@ -32,7 +32,8 @@ export class ShardSteps {
     if (this.waiting.size > 0) for (const wake of this.waiting) wake();
   }
 
-  private nextRing(): Promise<void> {
+  /** Resolves at the next ring of the doorbell, or a moment later. */
+  nextRing(): Promise<void> {
     return new Promise((resolve) => {
       const wake = (): void => {
         timer.close();

@@ -1,4 +1,6 @@
 /** Deletes the keys of slots that another node serves. */
+import { markerKey } from '../../keyspace/own-keys.ts';
+import { entryOf } from '../../shard/held-slots.ts';
 import { STATE } from '../../shard/shared-memory.ts';
 import type { WorkerThread } from '../worker-thread.ts';
 import { type Deletion, KEYS_PER_STEP } from './shard-steps.ts';
@@ -14,13 +16,28 @@ export async function deleteSlotKeys(
 ): Promise<number> {
   let total = 0;
   for (const slot of slots) {
-    for (let deleted = KEYS_PER_STEP; deleted === KEYS_PER_STEP; total += deleted) {
+    const key = markerKey(slot);
+    for (let deleted = KEYS_PER_STEP; deleted > 0; total += deleted) {
       deleted = await shardSteps.delete(access.shardOfSlot[slot], DELETION, (ks) => {
         // the keys of a replica are those of its master
         if ((access.stateBits() & STATE.replica) !== 0 || !goesOn(slot)) return [];
-        return Array.from(ks.slots!.entries(0, slot, KEYS_PER_STEP, executor.ctx.random32()));
+        const entries = Array.from(ks.slots!.entries(0, slot, KEYS_PER_STEP, executor.ctx.random32()));
+        // the marker goes last, so a restart finishes the work
+        const marker = entries.length > 1 ? entryOf(ks, key) : 0;
+        return entries.filter((h) => h !== marker);
       });
     }
   }
   return total;
+}
+
+/** The keys of these slots are this node's own from now on. */
+export async function deleteMarkers({ access, shardSteps }: WorkerThread, slots: Iterable<number>): Promise<void> {
+  for (const slot of slots) {
+    const key = markerKey(slot);
+    await shardSteps.delete(access.shardOfSlot[slot], DELETION, (ks) => {
+      const marker = entryOf(ks, key);
+      return marker === 0 || (access.stateBits() & STATE.replica) !== 0 ? [] : [marker];
+    });
+  }
 }

@@ -1,0 +1,43 @@
+/** Messages of atomic slot migration (src/net/slot-migration). */
+
+type Slots = [first: number, last: number][];
+
+/** One part of CLUSTER MIGRATESLOTS. */
+export interface MigrationOrder {
+  slots: Slots;
+  target: string;
+}
+
+/** The same on both nodes. */
+export interface MigrationPlan extends MigrationOrder {
+  name: string;
+  source: string;
+}
+
+/** The connection of the source, on the target. */
+export interface ImportClient {
+  id: number;
+  record: number;
+}
+
+/** CLUSTER IMPORTSLOTS, for an import that has begun. */
+export type ImportStep = { name: string } & (
+  | { type: 'data'; bytes: Uint8Array }
+  | { type: 'sync' | 'end' }
+  | { type: 'take'; epoch: number; mostEpoch: number }
+);
+
+/** What commands ask the acceptor. */
+export type MigrationRequest =
+  | { type: 'migrate'; orders: MigrationOrder[] }
+  | { type: 'list'; resp: 2 | 3 }
+  | { type: 'cancel' }
+  | { type: 'begin'; plan: MigrationPlan; client: ImportClient }
+  | { type: 'outcome'; plan: MigrationPlan }
+  | ImportStep;
+
+/** What the acceptor asks worker 0. */
+export type ImportWork =
+  | { type: 'mark' | 'unmark' | 'sync'; slots: Slots }
+  /** `frames`: whole records. */
+  | { type: 'apply'; slots: Slots; frames: Uint8Array };

@@ -1,0 +1,104 @@
+/**
+ * The source's part of the switch (rule "one node serves a moving slot"). After TAKE the target may claim the slots at any time, even after
+ * a restart. So no timeout ends the wait: the source must learn of the claim, or make it impossible.
+ */
+import type { BusView } from '../../cluster/bus/bus-types.ts';
+import { FLAG } from '../../cluster/bus/packet.ts';
+import { intersect } from '../../cluster/bus/slot-ranges.ts';
+import type { SlotRange } from '../../cluster/topology.ts';
+import { pause } from '../../env/pauses.ts';
+import type { MigrationPlan } from '../../messages/migration-messages.ts';
+import type { Acceptor } from '../acceptor.ts';
+import { ImportLink } from './import-link.ts';
+import { MigrationError, nodeOf, ownsAll, ownsAny, POLL_MS } from './migration-job.ts';
+
+/** The target may know of this many newer epochs than the source. */
+const EPOCH_MARGIN = 100;
+const ASK_MS = 100;
+
+export class OwnerSwitch {
+  private readonly acceptor: Acceptor;
+  private readonly plan: MigrationPlan;
+  private readonly slots: SlotRange[];
+  private link: ImportLink | null;
+  /** Of the first step that has failed. */
+  private problem: string | null = null;
+  /** The target has said that it will not claim the slots. */
+  private isRefused = false;
+  private isDecided = false;
+
+  constructor(acceptor: Acceptor, plan: MigrationPlan, slots: SlotRange[], link: ImportLink) {
+    this.acceptor = acceptor;
+    this.plan = plan;
+    this.slots = slots;
+    this.link = link;
+  }
+
+  private get view(): BusView {
+    return this.acceptor.cluster!.view;
+  }
+
+  /** Returns when the target owns the slots, and throws when it is certain that it does not get them. */
+  async decide(): Promise<void> {
+    const epoch = this.view.currentEpoch;
+    this.acceptor.host.watch(this.askTarget(epoch));
+    try {
+      await this.awaitOwner(epoch + EPOCH_MARGIN);
+    } catch (error) {
+      this.link?.close();
+      throw error;
+    } finally {
+      this.isDecided = true;
+    }
+  }
+
+  /** Lets the target serve. If it does not hear this, it begins after the node timeout. */
+  async confirm(): Promise<void> {
+    const end = (link: ImportLink): Promise<string> => link.step('END');
+    // the old connection may have broken unnoticed
+    if ((await this.attempt(end)) === null) await this.attempt(end);
+    this.link?.close();
+  }
+
+  private async askTarget(epoch: number): Promise<void> {
+    await this.attempt((link) => link.step('TAKE', [epoch, epoch + EPOCH_MARGIN]));
+    for (await pause(ASK_MS); !this.isDecided; await pause(ASK_MS))
+      if ((await this.attempt((link) => link.describe('OUTCOME'))) === '+KEPT') this.isRefused = true;
+  }
+
+  /** Returns the reply, or null. After a failure the next step has a new connection. */
+  private async attempt(step: (link: ImportLink) => Promise<string>): Promise<string | null> {
+    const target = nodeOf(this.view, this.plan.target);
+    if (target === undefined) return null;
+    const link = (this.link ??= new ImportLink(this.acceptor, this.plan, target));
+    try {
+      return await step(link);
+    } catch (error) {
+      if (!(error instanceof MigrationError)) throw error;
+      this.problem ??= error.message;
+      link.close();
+      if (this.link === link) this.link = null;
+      return null;
+    }
+  }
+
+  private async awaitOwner(mostEpoch: number): Promise<void> {
+    const { host, settings } = this.acceptor;
+    for (let aliveMs = host.clock.steadyMs(); ownsAny(this.view.nodes[0], this.slots); await pause(POLL_MS)) {
+      if (this.isRefused) throw new MigrationError(this.problem ?? 'The claim of the target has lost to a newer epoch');
+      const target = nodeOf(this.view, this.plan.target);
+      if (target !== undefined && (target.flags & FLAG.failed) === 0) aliveMs = host.clock.steadyMs();
+      // within a node timeout, each node that has heard a claim corrects this one
+      else if (host.clock.steadyMs() - aliveMs > settings.number('cluster-node-timeout')) await this.outbid(mostEpoch);
+    }
+    if (!ownsAll(nodeOf(this.view, this.plan.target), this.slots))
+      throw new MigrationError('Slots are no longer owned by myself');
+  }
+
+  /** The failed target may have a claim on its disk. An epoch above all that it was allowed to take makes that claim lose. */
+  private async outbid(epoch: number): Promise<void> {
+    const slots = intersect(this.slots, this.view.nodes[0].slots);
+    const reply = await this.acceptor.cluster!.command({ name: 'take-slots', slots, node: this.plan.source, epoch });
+    if (!('error' in reply)) throw new MigrationError('The target has failed during the switch');
+  }
+}

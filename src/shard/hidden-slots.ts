@@ -1,0 +1,49 @@
+/**
+ * Cluster mode: slots whose keys are being imported or deleted. These keys are a copy of another node's. They neither expire nor are they
+ * evicted, because that node may have changed them since. KEYS, SCAN, RANDOMKEY and DBSIZE leave them out.
+ *
+ *   Int32   for each slot: how often it is hidden | the sum
+ */
+import type { Keyspace } from '../keyspace/keyspace.ts';
+import { SLOTS, slotOf } from '../keyspace/slot.ts';
+
+type Ranges = readonly (readonly [first: number, last: number])[];
+
+const SUM = SLOTS;
+export const HIDDEN_SLOTS_BYTES = (SLOTS + 1) * 4;
+
+export class HiddenSlots {
+  private readonly counts: Int32Array;
+
+  constructor(memory: SharedArrayBuffer) {
+    this.counts = new Int32Array(memory);
+  }
+
+  /** For any thread, without latches. */
+  add(slots: Ranges, step = 1): void {
+    for (const [first, last] of slots) {
+      for (let slot = first; slot <= last; slot++) Atomics.add(this.counts, slot, step);
+      Atomics.add(this.counts, SUM, step * (last - first + 1));
+    }
+  }
+
+  remove(slots: Ranges): void {
+    this.add(slots, -1);
+  }
+
+  /** Under the latch. May load the key of the entry into the registers of `ks`. */
+  hasEntry(ks: Keyspace, h: number): boolean {
+    if (this.counts[SUM] === 0) return false;
+    ks.key(h);
+    return this.counts[slotOf(ks.kBuf, ks.kStart, ks.kEnd)] !== 0;
+  }
+
+  /** Under all latches. */
+  countKeys(spaces: readonly Keyspace[], shardOfSlot: Uint8Array): number {
+    if (this.counts[SUM] === 0) return 0;
+    let keys = 0;
+    for (let slot = 0; slot < SLOTS; slot++)
+      if (this.counts[slot] !== 0) keys += spaces[shardOfSlot[slot]].slots!.count(0, slot);
+    return keys;
+  }
+}
