@@ -4,7 +4,7 @@ import type { CommandContext } from '../command-api/command-context.ts';
 import { CHOICE, type EvictionPolicy } from '../keyspace/eviction-policy.ts';
 import { USAGE } from '../keyspace/key-usage.ts';
 import type { Keyspace } from '../keyspace/keyspace.ts';
-import { isSessionKey } from '../keyspace/own-keys.ts';
+import { isMarkerKey, isSessionKey } from '../keyspace/own-keys.ts';
 import { type Candidate, EvictionPool } from './eviction-pool.ts';
 import type { RuleLimit, RuleLimits } from './rule-limits.ts';
 
@@ -139,7 +139,7 @@ export class KeySampler {
   private isKept(ks: Keyspace, db: number, h: number): boolean {
     const { kBuf, kStart, kEnd } = ks;
     const isKept =
-      isSessionKey(kBuf, kStart, kEnd) ||
+      isSessionKey(kBuf, kStart, kEnd) || isMarkerKey(kBuf, kStart, kEnd) ||
       this.ctx.versions!.belongsToHistory(db, kBuf, kStart, kEnd) ||
       this.ctx.isHidden(ks, h);
     this.hasMetKept ||= isKept;

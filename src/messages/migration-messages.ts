@@ -38,6 +38,8 @@ export type MigrationRequest =
 
 /** What the acceptor asks worker 0. */
 export type ImportWork =
-  | { type: 'mark' | 'unmark' | 'sync'; slots: Slots }
+  /** `note`: the value of the markers. */
+  | { type: 'mark'; slots: Slots; note: string }
+  | { type: 'unmark' | 'sync'; slots: Slots }
   /** `frames`: whole records. */
   | { type: 'apply'; slots: Slots; frames: Uint8Array };

@@ -291,6 +291,20 @@ describe('the target gets the slots', () => {
     await expectOwner(target, slot, keys);
   });
 
+  test('if TAKE comes after a restart of the source, which has taken no write since', async () => {
+    const { slot, keys, held } = await moveUpTo('TAKE');
+    held.keepTarget();
+    await source.kill();
+    const question = proxy.hold('OUTCOME');
+    await source.restart();
+    await cluster.settled();
+    const write = await begin(source, 'SET', keys[0], 'lost');
+    held.pass();
+    expect(await write.reply).toMatchObject({ message: expect.stringMatching(/^MOVED/) });
+    (await question).pass();
+    await expectOwner(target, slot, keys);
+  });
+
   test('if both nodes crash after the claim', async () => {
     const { slot, keys } = await moveUpTo('END');
     await Promise.all([source.kill(), target.kill()]);

@@ -50,6 +50,8 @@ export interface HeldStep {
   pass(): void;
   /** The source loses its connection. The target keeps its end. */
   cutSource(): void;
+  /** The target will not notice the end of the source. */
+  keepTarget(): void;
   /** The next bytes of the target. */
   reply(): Promise<string>;
 }
@@ -92,6 +94,7 @@ export class StepProxy {
           this.trap.spring({
             pass: () => target.write(frame),
             cutSource: () => source.off('close', closeTarget).destroy(),
+            keepTarget: () => source.off('close', closeTarget),
             reply: async () => String((await once(target, 'data'))[0]),
           });
           this.trap = null;

@@ -181,10 +181,10 @@ export class ClusterMember {
 
   private publish(view: BusView): void {
     this.view = view;
+    this.migrations.checkView();
     // first, because a client that has read `cluster_state:ok` must be served
     this.acceptor.access.slotTable!.publish(view);
     if (!this.topology.write(busTopology(view))) throw new Error('the topology table is full');
-    this.migrations.checkView();
   }
 }
 

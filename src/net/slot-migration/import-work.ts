@@ -21,7 +21,7 @@ const NO_MEMORY = 'Ran out of memory (OOM) during slot import';
 export function doImportWork(worker: WorkerThread, work: ImportWork): Promise<string | null> {
   const { slots } = work;
   if (work.type === 'apply') return problemOf(apply(worker, slots, Buffer.from(work.frames.buffer)));
-  if (work.type === 'mark') return writeMarkers(worker, slotsIn(slots), WAIT_BITS);
+  if (work.type === 'mark') return writeMarkers(worker, slotsIn(slots), WAIT_BITS, work.note);
   return problemOf(work.type === 'sync' ? sync(worker) : deleteMarkers(worker, slotsIn(slots)));
 }
 
@@ -36,9 +36,9 @@ async function problemOf(work: Promise<void>): Promise<string | null> {
 }
 
 /** Returns the problem, or null. */
-export function writeMarkers(worker: WorkerThread, slots: Iterable<number>, waitBits: number): Promise<string | null> {
+export function writeMarkers(worker: WorkerThread, slots: Iterable<number>, waitBits: number, note = ''): Promise<string | null> {
   function* records(): Generator<Args> {
-    for (const slot of slots) yield Args.of('SET', markerKey(slot).toString(), '1');
+    for (const slot of slots) yield Args.of('SET', markerKey(slot).toString(), note);
   }
   return problemOf(new RecordRunner(worker, waitBits).run(records()));
 }

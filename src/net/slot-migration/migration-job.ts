@@ -59,7 +59,7 @@ export abstract class MigrationJob {
   protected abstract work(): Promise<void>;
 
   /** Stops the job if the cluster no longer fits its plan. */
-  abstract checkView(): void;
+  checkView(): void {}
 
   async run(): Promise<void> {
     const { log } = this.acceptor;
@@ -105,6 +105,15 @@ export abstract class MigrationJob {
 
   protected async until(condition: () => boolean): Promise<void> {
     for (this.throwIfStopped(); !condition(); this.throwIfStopped()) await pause(POLL_MS);
+  }
+
+  /** Waits until the online replicas of this node have all its changes so far. */
+  protected awaitReplicas(): Promise<void> {
+    const { stream } = this.acceptor;
+    const offset = stream.changedNow();
+    const isReplicated = (): boolean => stream.replicas.all().every((one) => !one.isOnline || one.acked >= offset);
+    if (!isReplicated()) stream.askFor(offset);
+    return this.until(isReplicated);
   }
 
   private seconds(): number {

@@ -2,9 +2,10 @@
  * The source's part of the switch (rule "one node serves a moving slot"). After TAKE the target may claim the slots at any time, even after
  * a restart. So no timeout ends the wait: the source must learn of the claim, or make it impossible.
  */
+import type { SwitchNote } from './import-marks.ts';
 import type { BusView } from '../../cluster/bus/bus-types.ts';
 import { FLAG } from '../../cluster/bus/packet.ts';
-import { intersect } from '../../cluster/bus/slot-ranges.ts';
+import { intersect, normalize } from '../../cluster/bus/slot-ranges.ts';
 import type { SlotRange } from '../../cluster/topology.ts';
 import { pause } from '../../env/pauses.ts';
 import type { MigrationPlan } from '../../messages/migration-messages.ts';
@@ -12,14 +13,13 @@ import type { Acceptor } from '../acceptor.ts';
 import { ImportLink } from './import-link.ts';
 import { MigrationError, nodeOf, ownsAll, ownsAny, POLL_MS } from './migration-job.ts';
 
-/** The target may know of this many newer epochs than the source. */
-const EPOCH_MARGIN = 100;
 const ASK_MS = 100;
 
 export class OwnerSwitch {
   private readonly acceptor: Acceptor;
   private readonly plan: MigrationPlan;
   private readonly slots: SlotRange[];
+  private readonly mostEpoch: number;
   private link: ImportLink | null;
   /** Of the first step that has failed. */
   private problem: string | null = null;
@@ -27,10 +27,12 @@ export class OwnerSwitch {
   private isRefused = false;
   private isDecided = false;
 
-  constructor(acceptor: Acceptor, plan: MigrationPlan, slots: SlotRange[], link: ImportLink) {
+  /** `link`: TAKE is sent on it. Null: an earlier process may have sent it. */
+  constructor(acceptor: Acceptor, { plan, mostEpoch }: SwitchNote, link: ImportLink | null) {
     this.acceptor = acceptor;
     this.plan = plan;
-    this.slots = slots;
+    this.slots = normalize(plan.slots);
+    this.mostEpoch = mostEpoch;
     this.link = link;
   }
 
@@ -40,10 +42,9 @@ export class OwnerSwitch {
 
   /** Returns when the target owns the slots, and throws when it is certain that it does not get them. */
   async decide(): Promise<void> {
-    const epoch = this.view.currentEpoch;
-    this.acceptor.host.watch(this.askTarget(epoch));
+    this.acceptor.host.watch(this.askTarget());
     try {
-      await this.awaitOwner(epoch + EPOCH_MARGIN);
+      await this.awaitOwner();
     } catch (error) {
       this.link?.close();
       throw error;
@@ -60,8 +61,9 @@ export class OwnerSwitch {
     this.link?.close();
   }
 
-  private async askTarget(epoch: number): Promise<void> {
-    await this.attempt((link) => link.step('TAKE', [epoch, epoch + EPOCH_MARGIN]));
+  private async askTarget(): Promise<void> {
+    if (this.link === null) this.problem = 'A restart or a failover of the source has interrupted the switch';
+    else await this.attempt((link) => link.step('TAKE', [this.view.currentEpoch, this.mostEpoch]));
     for (await pause(ASK_MS); !this.isDecided; await pause(ASK_MS))
       if ((await this.attempt((link) => link.describe('OUTCOME'))) === '+KEPT') this.isRefused = true;
   }
@@ -82,14 +84,14 @@ export class OwnerSwitch {
     }
   }
 
-  private async awaitOwner(mostEpoch: number): Promise<void> {
+  private async awaitOwner(): Promise<void> {
     const { host, settings } = this.acceptor;
     for (let aliveMs = host.clock.steadyMs(); ownsAny(this.view.nodes[0], this.slots); await pause(POLL_MS)) {
       if (this.isRefused) throw new MigrationError(this.problem ?? 'The claim of the target has lost to a newer epoch');
       const target = nodeOf(this.view, this.plan.target);
       if (target !== undefined && (target.flags & FLAG.failed) === 0) aliveMs = host.clock.steadyMs();
       // within a node timeout, each node that has heard a claim corrects this one
-      else if (host.clock.steadyMs() - aliveMs > settings.number('cluster-node-timeout')) await this.outbid(mostEpoch);
+      else if (host.clock.steadyMs() - aliveMs > settings.number('cluster-node-timeout')) await this.outbid(this.mostEpoch);
     }
     if (!ownsAll(nodeOf(this.view, this.plan.target), this.slots))
       throw new MigrationError('Slots are no longer owned by myself');

@@ -2,6 +2,7 @@
  * The changes of some slots since a snapshot. They are copied out of the replication stream as they come, so the stream does not keep the
  * changes of all other slots for a slow target. MULTI and EXEC are left out: no client sees the target's keys before the switch.
  */
+import { isMarkerKey } from '../../keyspace/own-keys.ts';
 import type { SlotRange } from '../../cluster/topology.ts';
 import type { CommandTable } from '../../command-api/command.ts';
 import { FeedRecords } from '../../command-api/feed-records.ts';
@@ -60,6 +61,8 @@ export class SlotChanges {
     const command = this.commands.lookupOwn(args);
     if (keysInSlots(command, args, this.slots) === 'none')
       return command?.fullName !== 'flushall' && command?.fullName !== 'flushdb';
+    // each node has its own markers
+    if (isMarkerKey(args.buf, args.starts[1], args.ends[1])) return true;
     this.out.array(args.count);
     for (let i = 0; i < args.count; i++) this.out.bulk(args.buf, args.starts[i], args.ends[i]);
     return true;

@@ -1,4 +1,6 @@
 /** The source of a migration: sends a snapshot, then the changes, holds the commands of the slots, and hands them over. */
+import { askWorker, formatNote, type SwitchNote } from './import-marks.ts';
+import type { SlotRange } from '../../cluster/topology.ts';
 import { FLAG } from '../../cluster/bus/packet.ts';
 import { nextIteration, pause } from '../../env/pauses.ts';
 import type { MigrationPlan } from '../../messages/migration-messages.ts';
@@ -13,6 +15,8 @@ import { OwnerSwitch } from './owner-switch.ts';
 import { SlotChanges } from './slot-changes.ts';
 import { SlotSnapshot } from './slot-snapshot.ts';
 
+/** The target may know of this many newer epochs than the source. */
+const EPOCH_MARGIN = 100;
 const KEEP_ALIVE_MS = 250;
 /** Commands are held once a round of changes takes less than this, times the number of rounds. So a distant target gets its turn, too. */
 const ROUND_MS = 10;
@@ -57,7 +61,7 @@ export class SlotExport extends MigrationJob {
       await this.link.describe('BEGIN');
       await this.sendSnapshot();
       await this.catchUp();
-      await this.handOver();
+      await this.switchWithNote();
     } finally {
       this.endChanges();
       this.link.close();
@@ -151,9 +155,25 @@ export class SlotExport extends MigrationJob {
 
   // ---- switch
 
-  private async handOver(): Promise<void> {
+  /** The note outlives this process, so its successor knows that the target may claim (resumed-switch.ts). */
+  private async switchWithNote(): Promise<void> {
+    const { acceptor, plan } = this;
+    const note = { plan, mostEpoch: this.view.currentEpoch + EPOCH_MARGIN };
+    const slots: SlotRange[] = [[this.slots[0][0], this.slots[0][0]]];
+    try {
+      await askWorker(acceptor, { type: 'mark', slots, note: formatNote(note) });
+      await Promise.all([askWorker(acceptor, { type: 'sync', slots }), this.awaitReplicas()]);
+      await this.catchUp();
+      await this.handOver(note);
+    } finally {
+      // the marker of a lost slot goes with its keys
+      if (ownsAll(this.view.nodes[0], slots)) await askWorker(acceptor, { type: 'unmark', slots });
+    }
+  }
+
+  private async handOver(note: SwitchNote): Promise<void> {
     const { access, settings, stream } = this.acceptor;
-    const ownerSwitch = new OwnerSwitch(this.acceptor, this.plan, this.slots, this.link);
+    const ownerSwitch = new OwnerSwitch(this.acceptor, note, this.link);
     this.enter('failover-paused');
     this.link.limitWaiting(Math.max(settings.number('cluster-node-timeout'), LEAST_PATIENCE_MS));
     access.slotTable!.holdCommands(this.slots);

@@ -60,7 +60,7 @@ export class SlotImport extends MigrationJob {
     if (this.silentMs > settings.number('repl-timeout') * 1000) this.stop('The source is silent (repl-timeout)');
     if (this.problem !== null || this.isConfirmed) return true;
     if (this.state !== 'failover-granted' || this.openSteps > 0) return false;
-    // a source that is silent for so long has died, and cannot outbid the claim
+    // a source that is silent for so long has died. It serves nothing before it has asked (resumed-switch.ts)
     return !ownsAny(this.view.nodes[0], this.slots) || this.silentMs > settings.number('cluster-node-timeout');
   }
 
@@ -84,7 +84,7 @@ export class SlotImport extends MigrationJob {
       // keys from an earlier time would come back to life
       effects.dropKeys(this.slots);
       await effects.keysDropped;
-      await askWorker(this.acceptor, { type: 'mark', slots: this.slots });
+      await askWorker(this.acceptor, { type: 'mark', slots: this.slots, note: '' });
     });
   }
 
@@ -113,14 +113,9 @@ export class SlotImport extends MigrationJob {
 
   /** The source will delete its keys. So they must survive a crash and a failover of this node, whatever appendfsync says. */
   private async sync(): Promise<void> {
-    const { stream } = this.acceptor;
     if (this.frames.isInRecord) throw new MigrationError('The last record is incomplete');
     this.enter('waiting-for-paused');
-    const offset = stream.changedNow();
-    const isReplicated = (): boolean => stream.replicas.all().every((one) => !one.isOnline || one.acked >= offset);
-    if (!isReplicated()) stream.askFor(offset);
-    await askWorker(this.acceptor, { type: 'sync', slots: this.slots });
-    await this.until(isReplicated);
+    await Promise.all([askWorker(this.acceptor, { type: 'sync', slots: this.slots }), this.awaitReplicas()]);
   }
 
   /** Commands wait until the source has accepted the claim: it may have got a higher epoch meanwhile. */

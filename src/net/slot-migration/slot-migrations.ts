@@ -1,5 +1,6 @@
 /** The migrations of this node, on the acceptor: checks and starts them, and answers their commands. */
 
+import { ResumedSwitch } from './resumed-switch.ts';
 import type { BusView } from '../../cluster/bus/bus-types.ts';
 import { FLAG } from '../../cluster/bus/packet.ts';
 import { hasSlot, intersect, normalize, subtract } from '../../cluster/bus/slot-ranges.ts';
@@ -14,7 +15,7 @@ import type {
 } from '../../messages/migration-messages.ts';
 import { ReplyWriter } from '../../resp/reply-writer.ts';
 import type { Acceptor } from '../acceptor.ts';
-import { endMarks, markedSlots } from './import-marks.ts';
+import { endMarks, readMarks } from './import-marks.ts';
 import { type JobReport, MigrationError, type MigrationJob, nodeOf, ownsAll, ownsAny } from './migration-job.ts';
 import { SlotExport } from './slot-export.ts';
 import { SlotImport } from './slot-import.ts';
@@ -33,7 +34,7 @@ export class SlotMigrations {
   /** Newest first. */
   private readonly finished: JobReport[] = [];
   /** Resolves when what was left of earlier migrations is gone. */
-  private swept = Promise.resolve();
+  private swept: Promise<unknown> = Promise.resolve();
   private wasReplica = false;
 
   constructor(acceptor: Acceptor) {
@@ -52,19 +53,39 @@ export class SlotMigrations {
     return [...this.running.keys()].some((job) => hasSlot(job.slots, slot));
   }
 
-  /** The view has changed. */
+  /** The view has changed, and the workers do not know it yet. */
   checkView(): void {
     for (const job of this.running.keys()) job.checkView();
     if (this.wasReplica && this.isMaster) this.acceptor.host.watch(this.sweep());
     this.wasReplica = !this.isMaster;
   }
 
-  /** At the start and after a promotion: begins to remove what interrupted migrations have left. Returns their slots. */
-  sweep(): Promise<SlotRange[]> {
-    const marked = this.swept.then(() => (this.isMaster ? markedSlots(this.acceptor) : []));
-    this.swept = marked.then((slots) => (slots.length > 0 ? endMarks(this.acceptor, slots) : undefined));
-    this.acceptor.host.watch(this.swept);
-    return marked;
+  /** At the start and after a promotion: begins to finish what interrupted migrations have left. Returns the marked slots. */
+  async sweep(): Promise<SlotRange[]> {
+    if (!this.isMaster) return [];
+    const { acceptor } = this;
+    const table = acceptor.access.slotTable!;
+    const own = this.view.nodes[0].slots;
+    // a note may forbid to serve some of them
+    table.holdCommands(own);
+    // a source that has died right after the switch has marked only its first slot
+    const marks = readMarks(acceptor).then(({ slots, notes }) => {
+      return { notes, slots: normalize([...slots, ...notes.flatMap(({ plan }) => plan.slots)]) };
+    });
+    const swept = marks.then(({ slots, notes }) => {
+      const jobs = notes.map((note) => new ResumedSwitch(acceptor, note));
+      for (const job of jobs) if (this.isUndecided(job)) this.start(job);
+      table.releaseCommands(own);
+      const rest = [...this.running.keys()].reduce((left, job) => subtract(left, job.slots), slots);
+      return rest.length > 0 ? endMarks(acceptor, rest) : undefined;
+    });
+    this.swept = Promise.all([this.swept, swept]);
+    acceptor.host.watch(swept);
+    return (await marks).slots;
+  }
+
+  private isUndecided({ slots, plan }: ResumedSwitch): boolean {
+    return ownsAny(this.view.nodes[0], slots) && plan.source !== plan.target && this.jobsIn(slots).length === 0;
   }
 
   /** Returns the reply: RESP in latin1. */
