@@ -139,7 +139,8 @@ export class KeySampler {
   private isKept(ks: Keyspace, db: number, h: number): boolean {
     const { kBuf, kStart, kEnd } = ks;
     const isKept =
-      isSessionKey(kBuf, kStart, kEnd) || isMarkerKey(kBuf, kStart, kEnd) ||
+      isSessionKey(kBuf, kStart, kEnd) ||
+      isMarkerKey(kBuf, kStart, kEnd) ||
       this.ctx.versions!.belongsToHistory(db, kBuf, kStart, kEnd) ||
       this.ctx.isHidden(ks, h);
     this.hasMetKept ||= isKept;

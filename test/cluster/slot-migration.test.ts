@@ -15,6 +15,7 @@ import { TestCluster } from './test-cluster.ts';
 const servers = new ServerGroup();
 const proxy = new StepProxy();
 const TARGET_TAG = tagOfSlot(6000);
+const LONG_TIMEOUT_MS = 600_000;
 const NAME = 'a'.repeat(40);
 let cluster: TestCluster;
 let source: ClusterNode;
@@ -31,7 +32,7 @@ async function announce(port: number): Promise<void> {
 
 beforeAll(async () => {
   // the target waits for the node timeout at most, and the tests choose when that is over
-  const options = { 'cluster-node-timeout': 60_000, 'cluster-require-full-coverage': 'no' };
+  const options = { 'cluster-node-timeout': LONG_TIMEOUT_MS, 'cluster-require-full-coverage': 'no' };
   const skeinOptions = { workers: 2, appendonly: 'yes' };
   cluster = await TestCluster.start(servers, { masters: [SKEIN, SKEIN, STOCK], options, skeinOptions });
   [source, target, stock] = cluster.nodes;
@@ -317,10 +318,9 @@ describe('the target gets the slots', () => {
 describe('with a short node timeout', () => {
   test('the target serves without the last word of the source', async () => {
     const { slot, keys, held } = await moveUpTo('END');
-    await cluster.configure('cluster-node-timeout', 1000);
+    await target.must('CONFIG', 'SET', 'cluster-node-timeout', 1000);
     expect(await reach(cluster, target)).toBe('success');
-    await cluster.settled();
-    await cluster.configure('cluster-node-timeout', 60_000);
+    await target.must('CONFIG', 'SET', 'cluster-node-timeout', LONG_TIMEOUT_MS);
     held.pass();
     expect(await reach(cluster, source)).toBe('success');
     await expectOwner(target, slot, keys);
@@ -334,8 +334,16 @@ describe('with a short node timeout', () => {
     await cluster.configure('cluster-node-timeout', 1000);
     expect(await reach(cluster, source)).toBe('failed The target has failed during the switch');
     await target.restart();
-    await cluster.settled();
-    await cluster.configure('cluster-node-timeout', 60_000);
+    // a FAIL lasts two node timeouts, so each node keeps the short one until then
+    await cluster.until('no node is marked as failed', async () => {
+      const views = await Promise.all(cluster.nodes.map((node) => node.must('CLUSTER', 'NODES')));
+      const timeouts = await Promise.all(
+        cluster.nodes.map((node) => node.must('CONFIG', 'GET', 'cluster-node-timeout')),
+      );
+      const hasFailed = /fail /.test(views.join());
+      await cluster.configure('cluster-node-timeout', hasFailed ? 1000 : LONG_TIMEOUT_MS);
+      return !hasFailed && !timeouts.flat().includes('1000');
+    });
     await expectOwner(source, slot, keys);
     await announce(proxyPort);
   });

@@ -5,12 +5,12 @@
  * The value of a marker is empty, except on a source that may have sent TAKE: the marker of its first slot has a SwitchNote.
  */
 
-import { TYPE_STRING } from '../../keyspace/entry.ts';
-import type { Keyspace } from '../../keyspace/keyspace.ts';
-import { SLOTS } from '../../keyspace/slot.ts';
 import { intersect, rangesOf, subtract } from '../../cluster/bus/slot-ranges.ts';
 import type { SlotRange } from '../../cluster/topology.ts';
+import { TYPE_STRING } from '../../keyspace/entry.ts';
+import type { Keyspace } from '../../keyspace/keyspace.ts';
 import { markerKey } from '../../keyspace/own-keys.ts';
+import { SLOTS } from '../../keyspace/slot.ts';
 import type { ImportWork, MigrationPlan } from '../../messages/migration-messages.ts';
 import { entryOf, slotsWithKeys } from '../../shard/held-slots.ts';
 import { underAllLatchesSoon } from '../../threads/all-latches.ts';
@@ -42,7 +42,9 @@ function noteOf(ks: Keyspace, marker: number): SwitchNote | null {
   const [name, source, target, ...words] = text.split(' ');
   const [mostEpoch, ...ends] = words.map(Number);
   const slots = Array.from({ length: ends.length / 2 }, (_, i): SlotRange => [ends[2 * i], ends[2 * i + 1]]);
-  return slots.every(([first, last]) => first <= last && last < SLOTS) ? { plan: { name, source, target, slots }, mostEpoch } : null;
+  return slots.every(([first, last]) => first <= last && last < SLOTS)
+    ? { plan: { name, source, target, slots }, mostEpoch }
+    : null;
 }
 
 let requests = 0;

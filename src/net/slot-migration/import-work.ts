@@ -36,7 +36,12 @@ async function problemOf(work: Promise<void>): Promise<string | null> {
 }
 
 /** Returns the problem, or null. */
-export function writeMarkers(worker: WorkerThread, slots: Iterable<number>, waitBits: number, note = ''): Promise<string | null> {
+export function writeMarkers(
+  worker: WorkerThread,
+  slots: Iterable<number>,
+  waitBits: number,
+  note = '',
+): Promise<string | null> {
   function* records(): Generator<Args> {
     for (const slot of slots) yield Args.of('SET', markerKey(slot).toString(), note);
   }

@@ -2,7 +2,7 @@
  * The source's part of the switch (rule "one node serves a moving slot"). After TAKE the target may claim the slots at any time, even after
  * a restart. So no timeout ends the wait: the source must learn of the claim, or make it impossible.
  */
-import type { SwitchNote } from './import-marks.ts';
+
 import type { BusView } from '../../cluster/bus/bus-types.ts';
 import { FLAG } from '../../cluster/bus/packet.ts';
 import { intersect, normalize } from '../../cluster/bus/slot-ranges.ts';
@@ -11,6 +11,7 @@ import { pause } from '../../env/pauses.ts';
 import type { MigrationPlan } from '../../messages/migration-messages.ts';
 import type { Acceptor } from '../acceptor.ts';
 import { ImportLink } from './import-link.ts';
+import type { SwitchNote } from './import-marks.ts';
 import { MigrationError, nodeOf, ownsAll, ownsAny, POLL_MS } from './migration-job.ts';
 
 const ASK_MS = 100;
@@ -91,7 +92,8 @@ export class OwnerSwitch {
       const target = nodeOf(this.view, this.plan.target);
       if (target !== undefined && (target.flags & FLAG.failed) === 0) aliveMs = host.clock.steadyMs();
       // within a node timeout, each node that has heard a claim corrects this one
-      else if (host.clock.steadyMs() - aliveMs > settings.number('cluster-node-timeout')) await this.outbid(this.mostEpoch);
+      else if (host.clock.steadyMs() - aliveMs > settings.number('cluster-node-timeout'))
+        await this.outbid(this.mostEpoch);
     }
     if (!ownsAll(nodeOf(this.view, this.plan.target), this.slots))
       throw new MigrationError('Slots are no longer owned by myself');

@@ -2,11 +2,12 @@
  * The changes of some slots since a snapshot. They are copied out of the replication stream as they come, so the stream does not keep the
  * changes of all other slots for a slow target. MULTI and EXEC are left out: no client sees the target's keys before the switch.
  */
-import { isMarkerKey } from '../../keyspace/own-keys.ts';
+
 import type { SlotRange } from '../../cluster/topology.ts';
 import type { CommandTable } from '../../command-api/command.ts';
 import { FeedRecords } from '../../command-api/feed-records.ts';
 import { unwrapRecord } from '../../command-api/wrapped-records.ts';
+import { isMarkerKey } from '../../keyspace/own-keys.ts';
 import type { StreamLog } from '../../replication/stream-log.ts';
 import { Args } from '../../resp/args.ts';
 import { ReplyWriter } from '../../resp/reply-writer.ts';

@@ -1,7 +1,7 @@
 /** The source of a migration: sends a snapshot, then the changes, holds the commands of the slots, and hands them over. */
-import { askWorker, formatNote, type SwitchNote } from './import-marks.ts';
-import type { SlotRange } from '../../cluster/topology.ts';
+
 import { FLAG } from '../../cluster/bus/packet.ts';
+import type { SlotRange } from '../../cluster/topology.ts';
 import { nextIteration, pause } from '../../env/pauses.ts';
 import type { MigrationPlan } from '../../messages/migration-messages.ts';
 import { FAILOVER } from '../../replication/replication-memory.ts';
@@ -10,6 +10,7 @@ import { underAllLatchesSoon } from '../../threads/all-latches.ts';
 import type { Acceptor } from '../acceptor.ts';
 import { newConnectionLimits, OUTPUT_CLASS, readConnectionLimits } from '../connection-limits.ts';
 import { ImportLink, WINDOW_BYTES } from './import-link.ts';
+import { askWorker, formatNote, type SwitchNote } from './import-marks.ts';
 import { type JobReport, MigrationError, MigrationJob, nodeOf, ownsAll, POLL_MS } from './migration-job.ts';
 import { OwnerSwitch } from './owner-switch.ts';
 import { SlotChanges } from './slot-changes.ts';

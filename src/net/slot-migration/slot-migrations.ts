@@ -1,6 +1,5 @@
 /** The migrations of this node, on the acceptor: checks and starts them, and answers their commands. */
 
-import { ResumedSwitch } from './resumed-switch.ts';
 import type { BusView } from '../../cluster/bus/bus-types.ts';
 import { FLAG } from '../../cluster/bus/packet.ts';
 import { hasSlot, intersect, normalize, subtract } from '../../cluster/bus/slot-ranges.ts';
@@ -17,6 +16,7 @@ import { ReplyWriter } from '../../resp/reply-writer.ts';
 import type { Acceptor } from '../acceptor.ts';
 import { endMarks, readMarks } from './import-marks.ts';
 import { type JobReport, MigrationError, type MigrationJob, nodeOf, ownsAll, ownsAny } from './migration-job.ts';
+import { ResumedSwitch } from './resumed-switch.ts';
 import { SlotExport } from './slot-export.ts';
 import { SlotImport } from './slot-import.ts';
 
