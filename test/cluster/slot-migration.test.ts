@@ -351,7 +351,7 @@ describe('with a short node timeout', () => {
 
 /** Changes nodes.conf as if the target had died between the save of its claim and the first packet. */
 function saveClaim(slot: number, epoch: number): void {
-  const path = `${target.server.dir}/nodes.conf`;
+  const path = `${target.server.folder}/nodes.conf`;
   const config = parseNodesConf(readFileSync(path, 'latin1'), false)!;
   for (const [i, node] of config.nodes.entries()) node.slots = (i === 0 ? union : subtract)(node.slots, [[slot, slot]]);
   config.nodes[0].epoch = config.currentEpoch = epoch;

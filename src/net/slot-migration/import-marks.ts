@@ -80,11 +80,11 @@ export async function readMarks({ access }: Acceptor): Promise<{ slots: SlotRang
   return { slots: rangesOf(marked), notes: notes.filter((note) => note !== null) };
 }
 
-/** Slots of this node lose their markers. Slots of other nodes lose all keys. */
-export async function endMarks(acceptor: Acceptor, slots: SlotRange[]): Promise<void> {
-  const { effects, view } = acceptor.cluster!;
-  const foreign = subtract(slots, view.nodes[0].slots);
+/** The slots that are in `kept` lose their markers. The others lose all keys. */
+export async function endMarks(acceptor: Acceptor, slots: SlotRange[], kept: SlotRange[]): Promise<void> {
+  const { effects } = acceptor.cluster!;
+  const foreign = subtract(slots, kept);
   if (foreign.length > 0) effects.dropKeys(foreign);
-  await askWorker(acceptor, { type: 'unmark', slots: intersect(slots, view.nodes[0].slots) });
+  await askWorker(acceptor, { type: 'unmark', slots: intersect(slots, kept) });
   if (foreign.length > 0) await effects.keysDropped;
 }

@@ -19,7 +19,7 @@ export class ResumedSwitch extends MigrationJob {
       await this.ownerSwitch.decide().finally(() => table.releaseCommands(this.slots));
       await this.ownerSwitch.confirm();
     } finally {
-      await endMarks(this.acceptor, this.slots);
+      await endMarks(this.acceptor, this.slots, this.view.nodes[0].slots);
     }
   }
 }

@@ -40,7 +40,7 @@ export class SlotImport extends MigrationJob {
     const isOwner = isHolding && ownsAny(this.view.nodes[0], this.slots);
     if (isOwner) table.hidden.remove(this.slots);
     if (isHolding) table.releaseCommands(this.slots);
-    await endMarks(this.acceptor, this.slots);
+    await endMarks(this.acceptor, this.slots, this.view.nodes[0].slots);
     if (isOwner) return;
     table.hidden.remove(this.slots);
     throw new MigrationError('The claim of this node has lost to a newer epoch');

@@ -60,7 +60,7 @@ export class SlotMigrations {
     this.wasReplica = !this.isMaster;
   }
 
-  /** At the start and after a promotion: begins to finish what interrupted migrations have left. Returns the marked slots. */
+  /** At the start and after a promotion: begins to finish what interrupted migrations have left. Returns the slots whose keys go. */
   async sweep(): Promise<SlotRange[]> {
     if (!this.isMaster) return [];
     const { acceptor } = this;
@@ -77,11 +77,16 @@ export class SlotMigrations {
       for (const job of jobs) if (this.isUndecided(job)) this.start(job);
       table.releaseCommands(own);
       const rest = [...this.running.keys()].reduce((left, job) => subtract(left, job.slots), slots);
-      return rest.length > 0 ? endMarks(acceptor, rest) : undefined;
+      return rest.length > 0 ? endMarks(acceptor, rest, subtract(rest, this.foreignSlots())) : undefined;
     });
     this.swept = Promise.all([this.swept, swept]);
     acceptor.host.watch(swept);
-    return (await marks).slots;
+    return intersect((await marks).slots, this.foreignSlots());
+  }
+
+  /** Not the slots without an owner: a backup on a new node may have the only copy of their keys. */
+  private foreignSlots(): SlotRange[] {
+    return normalize(this.view.nodes.slice(1).flatMap(({ slots }) => slots));
   }
 
   private isUndecided({ slots, plan }: ResumedSwitch): boolean {
