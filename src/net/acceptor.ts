@@ -128,9 +128,8 @@ export class Acceptor {
       loaded.configFile,
     );
     const settings = (this.settings = new SettingsStore(settingsMemory));
-    const startup = (this.startup = new Startup(settings, host));
+    const startup = (this.startup = new Startup(settings, host, loaded.configFile === ''));
     const log = (this.log = startup.log);
-    startup.enterDirectory(loaded.configFile === '');
     const dataDirectory = (this.dataDirectory = new DataDirectory(settings, log, host));
     if (raft === null) startup.refuseRaftFolder();
     else dataDirectory.skipsFiles = !raft.founds;

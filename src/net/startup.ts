@@ -22,11 +22,15 @@ export class Startup {
   private readonly host: Host;
   private announced = false;
 
-  constructor(settings: SettingsStore, host: Host) {
+  /** `createsDirectory`: the directory is the default one, which may not exist yet. */
+  constructor(settings: SettingsStore, host: Host, createsDirectory: boolean) {
     this.settings = settings;
     this.host = host;
+    // first, because a relative log file is in the directory
+    const problem = this.enterDirectory(createsDirectory);
     this.log = new Log(process.pid, host.clock.wallMs, this.openLog());
     this.log.setLevel(enumWord('loglevel', settings.number('loglevel')));
+    if (problem !== null) this.fatal(problem);
   }
 
   private openLog(): (line: string) => void {
@@ -44,13 +48,14 @@ export class Startup {
     return logSink(path, host);
   }
 
-  /** `creates`: the directory is the default one, which may not exist yet. */
-  enterDirectory(creates: boolean): void {
+  /** Returns the problem, or null. */
+  private enterDirectory(creates: boolean): string | null {
     const dir = this.settings.path('dir');
     try {
       this.host.enterDirectory(dir, creates);
+      return null;
     } catch (error) {
-      this.fatal(`Can't chdir to '${dir}': ${(error as Error).message}. Choose a directory with --dir.`);
+      return `Can't chdir to '${dir}': ${(error as Error).message}. Choose a directory with --dir.`;
     }
   }
 

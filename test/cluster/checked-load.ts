@@ -132,9 +132,9 @@ export class CheckedLoad {
 
   private async push(client: RoutingClient, slot: number, command: Command): Promise<Outcome> {
     const isEndangered = this.endangered.includes(slot);
-    const giveUp = isEndangered ? setTimeout(() => client.close(), SILENCE_MS) : undefined;
-    const replies = await this.send(client, slot, isEndangered ? [command, ['WAIT', 1, WAIT_MS]] : [command]);
-    clearTimeout(giveUp);
+    const sent = this.send(client, slot, isEndangered ? [command, ['WAIT', 1, WAIT_MS]] : [command]);
+    if (isEndangered) await within('a reply', sent, SILENCE_MS).catch(() => client.close());
+    const replies = await sent;
     if (replies === null) return 'unknown';
     if (isRefusal(replies[0])) return 'refused';
     if (replies[0] instanceof ReplyError) throw new Error(`${command.join(' ')}: ${replies[0].message}`);

@@ -26,6 +26,11 @@ const REDIS_7_2: Readonly<Record<string, readonly string[]>> = {
   'cluster|meet': ['arguments'],
   'cluster|reset': ['arguments'],
   'cluster|setslot': ['arguments'],
+  // answer while the data is loaded
+  'cluster|info': ['flags'],
+  'cluster|links': ['flags'],
+  'cluster|myid': ['flags'],
+  'cluster|nodes': ['flags'],
   'cluster|shards': ['flags'],
   'cluster|slots': ['flags'],
   // may be called by scripts, where they do not wait

@@ -29,10 +29,11 @@ run_units() { # run_units UNIT...
   [[ -z ${SUITE_LOG:-} ]] || { mkdir -p "$SUITE_LOG" && cp -r "$work/log" "$work/tests/$suite"/tmp/* "$SUITE_LOG/"; }
   passed=$(grep -v '> (init) ' "$work/log" | grep -c 'OK$' || true)
   skipped=$(grep -c ': SKIPPED$' "$work/log" || true)
-  failed=$(sed -n 's/^WARNING \([0-9]*\) test(s) failed\.$/\1/p' "$work/log")
+  # a failed test ends its unit
+  awk '/^Testing unit: / { unit = $3 } /FAILED: / && !seen[unit]++ { print "[err]: " $0 " in " unit }' "$work/log" | tee "$work/errors"
+  failed=$(grep -c . "$work/errors" || true)
   # a suite that ended early, or ran nothing, has failed too
-  [[ -n $failed ]] || failed=$((status != 0 || passed == 0))
-  awk '/^Testing unit: / { unit = $3 } /FAILED: / { print "[err]: " $0 " in " unit }' "$work/log"
+  [[ $failed != 0 ]] || failed=$((status != 0 || passed == 0))
 }
 
 report() {

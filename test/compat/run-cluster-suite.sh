@@ -42,6 +42,9 @@ sed -n 's/^- in runtest-cluster, `\(.*\)`: .*/\1/p' test/compat/SKIPS.md >"$work
 sed -i "s|^proc test {descr code} {|&\n    if {\$descr in [split [exec cat $work/skips] \\\\n]} {return [puts \"\$descr: SKIPPED\"]}|" "$work/tests/instances.tcl"
 # On a busy machine a start can take more than five seconds.
 sed -i 's/\(server_is_up .* \$port\) 100\]/\1 900]/' "$work/tests/instances.tcl"
+# These tests use a replica without waiting for its first synchronization. Redis loads a small snapshot between two commands.
+in_sync='wait_for_condition 1000 50 {[RI 1 master_link_status] eq {up}} else {fail "no sync"}'
+sed -i "s/^ *\(.primary SET a 1\|set replica_digest \)/$in_sync; &/" "$tests"/{16,22}-*.tcl
 # Redis has switched two units off, because they are not stable with Redis itself. They run if they are named.
 [[ ${#units[@]} == 0 ]] || sed -i 's/^if {false} {/if {true} {/' "$tests"/2[01]-*.tcl
 

@@ -1,11 +1,12 @@
 /** Starts that cannot go on: one line that says why, exit status 1, and nothing touched. */
-import { appendFileSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { appendFileSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
 import { describeSkein, lastIncrement } from '../crash/data-files.ts';
 import { planted } from '../faults/planted-server.ts';
 import { serverUnderTest } from './server-command.ts';
 import { ServerGroup, ServerProcess, type StartOptions } from './server-process.ts';
+import { waitUntil } from './wait-until.ts';
 
 const servers = new ServerGroup();
 afterEach(() => servers.removeAll());
@@ -86,4 +87,12 @@ describeSkein('a start that is refused', () => {
     );
     expect(readFileSync(path).equals(before)).toBe(true);
   });
+});
+
+test('a relative log file is in `dir`', async () => {
+  const { folder } = await servers.start({ command });
+  mkdirSync(join(folder, 'data'));
+  servers.add(await ServerProcess.spawn({ command, folder, options: { dir: 'data', logfile: 'log' } }));
+  const log = join(folder, 'data/log');
+  await waitUntil('the log', () => existsSync(log) && readFileSync(log, 'latin1').includes('Ready to accept'));
 });

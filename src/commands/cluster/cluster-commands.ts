@@ -59,7 +59,7 @@ function report(
   details: Partial<CommandSpec> = {},
 ): CommandSpec {
   const usual = { summary, complexity: 'O(N) for N nodes', tips: NONDETERMINISTIC, session: inCluster(handler) };
-  return command(name, since, 2, ['stale'], [], { ...usual, ...details });
+  return command(name, since, 2, ['loading', 'stale'], [], { ...usual, ...details });
 }
 
 const OF_NODE: Partial<CommandSpec> = { arity: 3, flags: ['admin', 'stale'], arguments: [NODE_ID] };
@@ -77,22 +77,17 @@ const ORDER_OPTIONS = [
 
 const REPORTS: CommandSpec[] = [
   report('slots', '3.0.0', 'Lists the ranges of slots with their nodes.', clusterSlots, {
-    flags: ['loading', 'stale'],
     history: [
       ['4.0.0', 'Has the ids of the nodes.'],
       ['7.0.0', 'Has their other addresses.'],
     ],
     ...deprecated('7.0.0', '`CLUSTER SHARDS`'),
   }),
-  report('shards', '7.0.0', 'Lists the masters with their slots and replicas.', clusterShards, {
-    flags: ['loading', 'stale'],
-  }),
+  report('shards', '7.0.0', 'Lists the masters with their slots and replicas.', clusterShards),
   report('nodes', '3.0.0', 'Describes each node in a line.', clusterNodes),
   report('info', '3.0.0', 'Returns the state of the cluster.', clusterInfo),
   report('myid', '3.0.0', 'Returns the id of this node.', clusterMyId, { tips: [] }),
-  report('myshardid', '7.2.0', 'Returns the id that a master shares with its replicas.', clusterMyShardId, {
-    flags: ['loading', 'stale'],
-  }),
+  report('myshardid', '7.2.0', 'Returns the id that a master shares with its replicas.', clusterMyShardId),
   report('replicas', '5.0.0', 'Lists the replicas of a master.', clusterReplicas, OF_NODE),
   report('slaves', '3.0.0', 'Lists the replicas of a master.', clusterReplicas, {
     ...OF_NODE,
