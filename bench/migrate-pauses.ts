@@ -1,5 +1,5 @@
 /** The longest GET at source and target while MIGRATE moves a large key: `node bench/migrate-pauses.ts [elements] [kinds …]`. */
-import { fill, KINDS, type Kind } from '../test/migrate/large-values.ts';
+import { fill, KINDS, type Kind } from '../test/migrate/large-keys.ts';
 import type { RespClient } from '../test/server/resp-client.ts';
 import { SKEIN, STOCK } from '../test/server/server-command.ts';
 import { ServerGroup } from '../test/server/server-process.ts';

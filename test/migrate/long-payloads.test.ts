@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { RdbWriter } from '../../src/datatypes/rdb-writer.ts';
 import { RDB_VERSION } from '../../src/keyspace/rdb-types.ts';
 import { WorkerRig } from '../unit/dispatch/worker-rig.ts';
-import { fill, KINDS } from './large-values.ts';
+import { fill, KINDS } from './large-keys.ts';
 
 const OTHER_WRITES = ['RPUSH l a', 'SADD s 1', 'ZADD z 1 a', 'HSET h a b', 'XADD x * a b', 'DEL l s z h x'];
 

@@ -7,7 +7,7 @@ import { freePort, ServerGroup, type ServerProcess } from '../server/server-proc
 import { tlsOptions } from '../server/tls-server.ts';
 import { waitUntil } from '../server/wait-until.ts';
 import { HeldLine } from './held-line.ts';
-import { fill, KINDS } from './large-values.ts';
+import { fill, KINDS } from './large-keys.ts';
 
 const ELEMENTS = Number(process.env['MIGRATE_ELEMENTS'] ?? 5000);
 const HOST = '127.0.0.1';
