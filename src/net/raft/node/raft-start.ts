@@ -37,9 +37,9 @@ export async function prepareRaft(
   host: Host,
 ): Promise<{ loaded: LoadedSettings; raft: RaftNode }> {
   const settings = new SettingsStore(SettingsStore.create(given.values));
-  const startup = new Startup(settings, host, given.configFile === '');
   const startedIn = process.cwd();
-  // the paths of certificates may be relative to it
+  // enters `dir`: the paths of certificates may be relative to it
+  const startup = new Startup(settings, host, given.configFile === '');
   try {
     const raft = await findNode(given, settings, host, (text) => startup.log.line('notice', text));
     const values = new Map([...given.values, ...fixedSettings(raft.identity.group)]);
