@@ -144,6 +144,8 @@ export class Session implements Listener {
   staleMs = 0;
   /** With READ_MODE.after: a follower must have applied what this token names. */
   afterToken = '';
+  /** With Raft: another node has run a command of this connection on the data. */
+  hasUsedOtherNode = false;
   /** With Raft: the last write that ran on this node is committed when this shard is durable up to this position. -1: none. */
   lastWriteShard = -1;
   lastWritePosition = 0;

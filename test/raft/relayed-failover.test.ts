@@ -1,5 +1,5 @@
 /** Connections outlive a change of leader. */
-import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from 'vitest';
+import { afterAll, afterEach, beforeAll, beforeEach, expect, onTestFinished, test } from 'vitest';
 import { decodeReply, type Reply } from '../server/reply-reader.ts';
 import type { ServerProcess } from '../server/server-process.ts';
 import { PATIENCE_MS } from '../server/wait-until.ts';
@@ -174,6 +174,26 @@ test('a token keeps a follower that has missed the write from answering', async 
   await group.untilApplied();
   await group.until('an answer', async () => typeof (await client.call('GET', 'a')) === 'string');
   expect(await client.call('GET', 'a')).toBe('new');
+});
+
+test('with raft-redirect moved, the node of a connection makes its token, also after it has stopped leading', async () => {
+  onTestFinished(() => group.configure('raft-redirect', 'proxy'));
+  await group.configure('raft-redirect', 'moved');
+  const client = await group.connect(leader);
+  const indexIn = (token: Reply) => Number(String(token).split(':')[1]);
+  const committedAt = async (node: ServerProcess) => Number((await raftInfo(node))['raft_commit_index']);
+  await client.must('SET', 'a', 1);
+  const written = await committedAt(leader);
+  await group.moveLeaderTo(follower);
+  const relayed = await group.relayedAt(leader);
+  expect(indexIn(await client.must('CLIENT', 'TOKEN'))).toBeGreaterThanOrEqual(written);
+  expect(await group.relayedAt(leader)).toBe(relayed);
+
+  // a write without keys gets no MOVED: it runs at the new leader
+  const before = await committedAt(follower);
+  const [flushed, token] = await client.pipeline([['FLUSHALL'], ['CLIENT', 'TOKEN']]);
+  expect(flushed).toBe('OK');
+  expect(indexIn(token)).toBeGreaterThan(before);
 });
 
 test('a leader that shuts down costs the clients of other nodes nothing; a blocked client does not keep its node alive', async () => {

@@ -41,7 +41,7 @@ export const clientConsistency: RaftHandler = (raft, session, args, reply) => {
   reply.ok();
 };
 
-/** It runs at the leader, after the earlier replies of the connection have left: so their writes are committed (src/net/relay). */
+/** It runs at a node that knows the earlier writes of the connection to be committed (src/net/relay). */
 export const clientToken: RaftHandler = (raft, _session, _args, reply) => reply.bulkText(tokenOf(openRegions(raft)));
 
 export const readOnly: RaftHandler = (_raft, session, _args, reply) => {

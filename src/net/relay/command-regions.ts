@@ -68,6 +68,8 @@ export class CommandRegions {
 
   private withoutKeys(place: number): number {
     const { regionOfShard } = this.raft;
+    // the leader of region 0 may not know yet what this node has committed in another region
+    if (this.redirects && place === PLACE.token) return HERE;
     if (this.redirects) return regionOfShard.some((region) => this.leads(region)) ? HERE : 0;
     if (place === PLACE.token) return regionOfShard.find((region) => !this.leads(region)) ?? HERE;
     return this.leads(0) ? HERE : 0;

@@ -10,7 +10,7 @@ import { isPaused } from '../../dispatch/gate.ts';
 import { HERE } from '../../dispatch/region-gate.ts';
 import { NOBODY } from '../../raft/core/raft-types.ts';
 import { dataAgeMs, isReachable, leaderOf, openRegions, ownId } from '../../raft/group-view.ts';
-import { type RaftWords, READ_MODE, STATUS } from '../../raft/raft-memory.ts';
+import { MODE, type RaftWords, READ_MODE, STATUS } from '../../raft/raft-memory.ts';
 import type { Args } from '../../resp/args.ts';
 import { STATE } from '../../shard/shared-memory.ts';
 import type { WorkerThread } from '../worker-thread.ts';
@@ -178,10 +178,20 @@ export class CommandRelay implements Relay {
       const client = this.clientOf(session);
       client.stamps ??= endStamps(journals);
       if (!areSynced(journals, client.stamps)) return client.park(args, POLL_MS);
+      if (!this.knowsCommits(session, client)) return this.awaitLeader(session, command, args);
       client.stamps = null;
     }
     const waits = place === PLACE.discovery && openRegions(this.raft).some(({ number }) => !this.hasLeader(number));
     return waits && this.mayWait(session, 'raft-wait') ? this.clientOf(session).park(args, RETRY_MS) : RUNS_HERE;
+  }
+
+  /** Do this node's commit indexes cover the writes of a connection? Those of a follower lag, and those of a new region begin at 0. */
+  private knowsCommits(session: Session, client: RelayedClient): boolean {
+    const wroteOnlyHere = !session.hasUsedOtherNode && session.linkState === LINK_STATE.none;
+    const sinceMs = wroteOnlyHere ? -Infinity : client.waitsSinceMs || Infinity;
+    return openRegions(this.raft).every(
+      ({ mode, status }) => mode === MODE.leading || status[STATUS.freshAtMs] > sinceMs,
+    );
   }
 
   /** After its reply the client must get every message, so the reply waits for the other members. */
@@ -221,6 +231,7 @@ export class CommandRelay implements Relay {
     }
     counters[COUNTER.relayedCommands]++;
     session.lastCommand = command.id;
+    session.hasUsedOtherNode ||= place === PLACE.data || command.isWrite;
     client.send(command, place, args, region);
     return ANSWERED;
   }
