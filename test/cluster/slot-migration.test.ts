@@ -299,10 +299,11 @@ describe('the target gets the slots', () => {
     const question = proxy.hold('OUTCOME');
     await source.restart();
     await cluster.settled();
+    const asked = await question;
     const write = await begin(source, 'SET', keys[0], 'lost');
     held.pass();
     expect(await write.reply).toMatchObject({ message: expect.stringMatching(/^MOVED/) });
-    (await question).pass();
+    asked.pass();
     await expectOwner(target, slot, keys);
   });
 
