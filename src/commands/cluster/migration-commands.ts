@@ -1,11 +1,12 @@
 /** The subcommands of CLUSTER for atomic slot migration. They check the syntax; the acceptor does the rest (src/net/slot-migration). */
+
+import type { MigrationOrder, MigrationPlan, MigrationRequest } from '../../cluster/migration-messages.ts';
 import type { SlotRange } from '../../cluster/topology.ts';
 import { ERR } from '../../command-api/errors.ts';
 import type { Session } from '../../command-api/session.ts';
 import type { CommandSpec, FlagName, SessionHandler } from '../../command-api/spec.ts';
 import { block, commandFamily, integer, optional, several, text } from '../../command-api/spec-parts.ts';
 import { SLOTS } from '../../keyspace/slot.ts';
-import type { MigrationOrder, MigrationPlan, MigrationRequest } from '../../messages/migration-messages.ts';
 import type { Args } from '../../resp/args.ts';
 import { parseLong } from '../../resp/numbers.ts';
 import { inCluster } from './cluster-topology.ts';

@@ -1,6 +1,6 @@
 /** The source's connection to the target. It sends the steps of CLUSTER IMPORTSLOTS; each failure is a MigrationError. */
 import type { NodeRecord } from '../../cluster/bus/bus-types.ts';
-import type { MigrationPlan } from '../../messages/migration-messages.ts';
+import type { MigrationPlan } from '../../cluster/migration-messages.ts';
 import type { Acceptor } from '../acceptor.ts';
 import { TargetError, TargetLink, type Words } from '../migrate/target-link.ts';
 import { MigrationError } from './migration-job.ts';

@@ -6,12 +6,12 @@
  */
 
 import { intersect, rangesOf, subtract } from '../../cluster/bus/slot-ranges.ts';
+import type { ImportWork, MigrationPlan } from '../../cluster/migration-messages.ts';
 import type { SlotRange } from '../../cluster/topology.ts';
 import { TYPE_STRING } from '../../keyspace/entry.ts';
 import type { Keyspace } from '../../keyspace/keyspace.ts';
 import { markerKey } from '../../keyspace/own-keys.ts';
 import { SLOTS } from '../../keyspace/slot.ts';
-import type { ImportWork, MigrationPlan } from '../../messages/migration-messages.ts';
 import { entryOf, slotsWithKeys } from '../../shard/held-slots.ts';
 import { underAllLatchesSoon } from '../../threads/all-latches.ts';
 import type { Acceptor } from '../acceptor.ts';

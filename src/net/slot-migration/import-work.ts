@@ -1,10 +1,10 @@
 /** What worker 0 does for an import: markers, records, and the sync of the journals. */
 import { slotsIn } from '../../cluster/bus/slot-ranges.ts';
+import type { ImportWork } from '../../cluster/migration-messages.ts';
 import type { SlotRange } from '../../cluster/topology.ts';
 import { areSynced, endStamps } from '../../command-api/journal-stamps.ts';
 import { FLAG } from '../../command-api/spec.ts';
 import { markerKey } from '../../keyspace/own-keys.ts';
-import type { ImportWork } from '../../messages/migration-messages.ts';
 import { Args } from '../../resp/args.ts';
 import { entryOf } from '../../shard/held-slots.ts';
 import { WAIT_BITS } from '../../shard/shared-memory.ts';

@@ -1,9 +1,9 @@
 /** What an export and an import have in common: the plan, the state that CLUSTER GETSLOTMIGRATIONS shows, and the way they stop. */
 import type { BusView, NodeRecord } from '../../cluster/bus/bus-types.ts';
 import { intersect, normalize, subtract } from '../../cluster/bus/slot-ranges.ts';
+import type { MigrationPlan } from '../../cluster/migration-messages.ts';
 import type { SlotRange } from '../../cluster/topology.ts';
 import { pause } from '../../env/pauses.ts';
-import type { MigrationPlan } from '../../messages/migration-messages.ts';
 import type { Acceptor } from '../acceptor.ts';
 
 /** Ends a migration. Any other error ends the server. */

@@ -6,9 +6,9 @@
 import type { BusView } from '../../cluster/bus/bus-types.ts';
 import { FLAG } from '../../cluster/bus/packet.ts';
 import { intersect, normalize } from '../../cluster/bus/slot-ranges.ts';
+import type { MigrationPlan } from '../../cluster/migration-messages.ts';
 import type { SlotRange } from '../../cluster/topology.ts';
 import { pause } from '../../env/pauses.ts';
-import type { MigrationPlan } from '../../messages/migration-messages.ts';
 import type { Acceptor } from '../acceptor.ts';
 import { ImportLink } from './import-link.ts';
 import type { SwitchNote } from './import-marks.ts';

@@ -1,9 +1,9 @@
 /** The source of a migration: sends a snapshot, then the changes, holds the commands of the slots, and hands them over. */
 
 import { FLAG } from '../../cluster/bus/packet.ts';
+import type { MigrationPlan } from '../../cluster/migration-messages.ts';
 import type { SlotRange } from '../../cluster/topology.ts';
 import { nextIteration, pause } from '../../env/pauses.ts';
-import type { MigrationPlan } from '../../messages/migration-messages.ts';
 import { FAILOVER } from '../../replication/replication-memory.ts';
 import { INTEREST, NOTIFY, PROCESS, SHARD, STATE } from '../../shard/shared-memory.ts';
 import { underAllLatchesSoon } from '../../threads/all-latches.ts';

@@ -1,6 +1,6 @@
 /** The target of a migration: takes the steps of CLUSTER IMPORTSLOTS one after the other, and removes the keys if it does not get the slots. */
 import { FLAG } from '../../cluster/bus/packet.ts';
-import type { ImportClient, ImportStep, MigrationPlan } from '../../messages/migration-messages.ts';
+import type { ImportClient, ImportStep, MigrationPlan } from '../../cluster/migration-messages.ts';
 import type { Acceptor } from '../acceptor.ts';
 import { ImportFrames } from './import-frames.ts';
 import { askWorker, endMarks } from './import-marks.ts';

@@ -3,15 +3,15 @@
 import type { BusView } from '../../cluster/bus/bus-types.ts';
 import { FLAG } from '../../cluster/bus/packet.ts';
 import { hasSlot, intersect, normalize, subtract } from '../../cluster/bus/slot-ranges.ts';
-import type { SlotRange } from '../../cluster/topology.ts';
-import { randomHex } from '../../env/random.ts';
 import type {
   ImportClient,
   ImportStep,
   MigrationOrder,
   MigrationPlan,
   MigrationRequest,
-} from '../../messages/migration-messages.ts';
+} from '../../cluster/migration-messages.ts';
+import type { SlotRange } from '../../cluster/topology.ts';
+import { randomHex } from '../../env/random.ts';
 import { ReplyWriter } from '../../resp/reply-writer.ts';
 import type { Acceptor } from '../acceptor.ts';
 import { endMarks, readMarks } from './import-marks.ts';

@@ -1,10 +1,10 @@
 /** Messages of atomic slot migration (src/net/slot-migration). */
 
-type Slots = [first: number, last: number][];
+import type { SlotRange } from './topology.ts';
 
 /** One part of CLUSTER MIGRATESLOTS. */
 export interface MigrationOrder {
-  slots: Slots;
+  slots: SlotRange[];
   target: string;
 }
 
@@ -39,7 +39,7 @@ export type MigrationRequest =
 /** What the acceptor asks worker 0. */
 export type ImportWork =
   /** `note`: the value of the markers. */
-  | { type: 'mark'; slots: Slots; note: string }
-  | { type: 'unmark' | 'sync'; slots: Slots }
+  | { type: 'mark'; slots: SlotRange[]; note: string }
+  | { type: 'unmark' | 'sync'; slots: SlotRange[] }
   /** `frames`: whole records. */
-  | { type: 'apply'; slots: Slots; frames: Uint8Array };
+  | { type: 'apply'; slots: SlotRange[]; frames: Uint8Array };
