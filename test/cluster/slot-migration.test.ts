@@ -99,6 +99,13 @@ describe('without faults', () => {
     expect(await migrationsOf(source)).toEqual([]);
   });
 
+  test('transactions and scripts get an error', async () => {
+    const error = { message: expect.stringContaining('not allowed in a transaction or a script') };
+    const replies = await source.client.pipeline([['MULTI'], ['CLUSTER', 'GETSLOTMIGRATIONS'], ['EXEC']]);
+    expect(replies[2]).toMatchObject([error]);
+    expect(await source.call('EVAL', "return redis.call('CLUSTER', 'GETSLOTMIGRATIONS')", 0)).toMatchObject(error);
+  });
+
   test('all types move, with their deadlines and with the changes since the snapshot', async () => {
     const tag = tagOfSlot(++lastSlot);
     const members = Array.from({ length: 30_000 }, (_, i) => `${i} member${i}`).join(' ');

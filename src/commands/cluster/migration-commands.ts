@@ -91,6 +91,7 @@ const parseImport: Parser = (args, { id, record }) => {
 
 function askAcceptor(parse: Parser): SessionHandler {
   return inCluster((session, args, reply) => {
+    if (session.isExecuting) return reply.error('ERR This command is not allowed in a transaction or a script');
     const request = session.server.slots === null ? 'ERR Slot migration needs cluster-enabled' : parse(args, session);
     if (typeof request === 'string') reply.error(request);
     else session.server.control.ask(session, { kind: 'slot-migration', request });
@@ -99,7 +100,7 @@ function askAcceptor(parse: Parser): SessionHandler {
 
 const command = commandFamily('cluster');
 const SINCE = 'skein 0.1.0';
-const FLAGS: FlagName[] = ['admin', 'noscript', 'stale', 'no_async_loading', 'no_multi'];
+const FLAGS: FlagName[] = ['admin', 'stale', 'no_async_loading'];
 const RANGES = { ...several(block('range', integer('start-slot'), integer('end-slot'))), token: 'SLOTSRANGE' };
 
 export const MIGRATION_COMMANDS: CommandSpec[] = [

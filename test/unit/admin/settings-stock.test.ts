@@ -28,6 +28,7 @@ const NEWER = [
   'set-max-listpack-value',
   'locale-collate',
   'cluster-announce-human-nodename',
+  'cluster-slot-migration-log-max-len',
   'stream-idmp-duration',
   'stream-idmp-maxsize',
 ];
