@@ -9,7 +9,7 @@
 #
 # The last line is "N passed, N failed, N skipped". A test in a loop counts each time. SKIPS.md has what is left out.
 # REDIS_SUITE, SERVER_UNDER_TEST and SUITE_BASEPORT are as in run-redis-suite.sh. SUITE_LOG=folder keeps the logs of all servers.
-# SUITE_NODES: fewer nodes; most units need 10. SUITE_WORKERS: workers of each Skein; 05, 06 and 10 need 1, because DEBUG SLEEP must stop the node.
+# SUITE_NODES: fewer nodes; most units need 10, some all 20. SUITE_WORKERS: workers of each Skein; 05, 06 and 10 need 1, because DEBUG SLEEP must stop the node.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 SHORT=(00-base 02-failover 09-pubsub 18-info 19-cluster-nodes 23-multiple 29-slot)
@@ -37,6 +37,9 @@ nodes=${SUITE_NODES:-20}
 [[ ${1:-} != --short ]] || units=("${SHORT[@]}") nodes=10
 sed -i "s/^set ::instances_count 20/set ::instances_count $nodes/" "$work/tests/cluster/run.tcl"
 sed -i -E 's/^test "(\(init\) )?/test "(init) /' "$tests/includes/init-tests.tcl"
+# A replica may just be loading a snapshot when the next unit resets it.
+sed -i -e 's/R $id MULTI/wait_for_condition 1000 50 {![catch {catch {R $id DISCARD}; &/' \
+  -e 's/R $id EXEC/&} problem]} else {fail $problem}/' "$tests/includes/init-tests.tcl"
 
 sed -n 's/^- in runtest-cluster, `\(.*\)`: .*/\1/p' test/compat/SKIPS.md >"$work/skips"
 sed -i "s|^proc test {descr code} {|&\n    if {\$descr in [split [exec cat $work/skips] \\\\n]} {return [puts \"\$descr: SKIPPED\"]}|" "$work/tests/instances.tcl"
