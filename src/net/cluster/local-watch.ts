@@ -77,7 +77,7 @@ export class LocalWatch {
     const { inputMs, downMs } = link.figures();
     const heardMs = state === LINK.connected ? inputMs : downMs;
     return {
-      offset: state === LINK.syncing ? 0 : this.stream.headNow(),
+      offset: this.stream.headNow(),
       masterSilenceMs: heardMs === 0 ? Number.POSITIVE_INFINITY : Date.now() - heardMs,
     };
   }
