@@ -12,7 +12,7 @@
 # SUITE_NODES: fewer nodes; most units need 10, some all 20. SUITE_WORKERS: workers of each Skein; 05, 06 and 10 need 1, because DEBUG SLEEP must stop the node.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
-SHORT=(00-base 02-failover 09-pubsub 18-info 19-cluster-nodes 23-multiple 29-slot)
+SHORT=(00-base 02-failover 09-pubsub 18-info 19-cluster-nodes 23-multiple 26-pubsubshard)
 
 suite=cluster
 source test/compat/instance-suite.sh
@@ -48,6 +48,9 @@ sed -i 's/\(server_is_up .* \$port\) 100\]/\1 900]/' "$work/tests/instances.tcl"
 # These tests use a replica without waiting for its first synchronization. Redis loads a small snapshot between two commands.
 in_sync='wait_for_condition 1000 50 {[RI 1 master_link_status] eq {up}} else {fail "no sync"}'
 sed -i "s/^ *\(.primary SET a 1\|set replica_digest \)/$in_sync; &/" "$tests"/{16,22}-*.tcl
+# CLIENT KILL closes the link to the master only after the transaction, which sleeps here. So the link is cut before it.
+sed -i -e '/R 0 CLIENT PAUSE/d' -e 's/R 5 client kill .*/R 5 select 0/' \
+  -e 's/R 5 multi/R 0 CLIENT PAUSE 60000; R 5 client kill 127.0.0.1:$port0; &/' "$tests"/06-*.tcl
 # Redis has switched two units off, because they are not stable with Redis itself. They run if they are named.
 [[ ${#units[@]} == 0 ]] || sed -i 's/^if {false} {/if {true} {/' "$tests"/2[01]-*.tcl
 
