@@ -173,7 +173,7 @@ export interface CommandSpec {
   needsAllKeys?: true;
   /** Is never forwarded to another thread, because it reads or changes the client (CommandContext.session). */
   runsOnClientThread?: true;
-  /** In cluster mode it runs in an open slot whichever keys are here, and no hold delays it (MIGRATE). */
+  /** In cluster mode it runs in an open slot whichever keys are here (MIGRATE). */
   movesKeys?: true;
   /** Runs a script (EVAL, FCALL): the dispatcher runs it as an operation of several commands. */
   runsScript?: true;

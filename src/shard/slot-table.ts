@@ -77,7 +77,7 @@ export class SlotTable {
     this.announce();
   }
 
-  /** Writes of clients to these slots wait until `releaseWrites`. Holds add up. Expiry, eviction, FLUSHALL and MIGRATE go on. */
+  /** Writes of clients to these slots wait until `releaseWrites`. Holds add up. Expiry, eviction and FLUSHALL go on. */
   holdWrites(slots: Ranges): void {
     this.addHolds(slots, 1);
   }

@@ -92,10 +92,6 @@ export class SlotView {
     return this.owners.isMine(slot);
   }
 
-  isMigrating(slot: number): boolean {
-    return this.owners.targets.has(slot);
-  }
-
   isImporting(slot: number): boolean {
     return this.owners.imports.has(slot);
   }

@@ -48,6 +48,21 @@ async function beginMove(target: ClusterNode, timeoutMs: number, ...setOptions: 
   throw new Error('no key was sent');
 }
 
+// first, because MIGRATESLOTS needs nodes without open slots
+test('MIGRATE fails if MIGRATESLOTS has taken its key to another node meanwhile', async () => {
+  const slot = ++lastSlot;
+  const key = tagOfSlot(slot);
+  const line = await HeldLine.to((await servers.start({ command: STOCK })).port);
+  onTestFinished(() => line.close());
+  await source.must('SET', key, 'old');
+  const moved = (await source.server.connect()).call('MIGRATE', source.host, line.port, key, 0, LONG_MS);
+  await line.reached;
+  await source.must('CLUSTER', 'MIGRATESLOTS', 'SLOTSRANGE', slot, slot, 'NODE', skein.id);
+  await cluster.until('the switch', async () => (await skein.call('GET', key)) === 'old');
+  line.release();
+  expect(await moved).toMatchObject(errorWith('ERR The slot has moved'));
+});
+
 test.each(['skein', 'stock'])('a key that is deleted after a broken link does not come back from %s', async (kind) => {
   const target = kind === 'skein' ? skein : stock;
   const { line, slot, key, moved } = await beginMove(target, LONG_MS);

@@ -125,11 +125,11 @@ export class SlotGate {
       if (!session.server.settings.flag('cluster-allow-reads-when-down')) return this.refuse(SLOT_ERROR.down);
       if (writes) return this.refuse(SLOT_ERROR.onlyReads);
     }
+    if (held.has(slot) && (held.get(slot) || (flags & CHANGING_FLAGS) !== 0)) return HELD;
     const isMigrating = owners.targets.has(slot);
     const isImporting = owners.imports.has(slot);
     if (command.spec.movesKeys === true)
       return isImporting || owners.isMine(slot) ? RUNS : this.refuseMoved(session, slot);
-    if (held.has(slot) && (held.get(slot) || (flags & CHANGING_FLAGS) !== 0)) return HELD;
     const isAsking = session.asking !== NOT_ASKING || (flags & FLAG.asking) !== 0;
     if (isMigrating) return OPEN;
     if (isImporting && isAsking) return command.oneKey && !session.hasMode ? RUNS : OPEN;

@@ -15,6 +15,7 @@ import { TargetError, type TargetLink, type Words } from './target-link.ts';
 const BATCH_BYTES = 1 << 20;
 const BATCH_KEYS = 4 * KEYS_PER_STEP;
 const DEMOTED = 'READONLY The server has become a replica, and has kept the keys';
+const SLOT_LEFT = 'ERR The slot has moved during MIGRATE, and its owner may still have the keys';
 
 const refusedBy = (line: string): string => `ERR Target instance replied with error: ${line.slice(1)}`;
 const ioError = (phase: TargetError['phase']): string =>
@@ -140,12 +141,23 @@ export class KeyTransfer {
     return false;
   }
 
+  /** Under the latch. Once CLUSTER MIGRATESLOTS holds a slot, a deletion here may not reach the next owner. */
+  private refuseDeletion(key: Buffer): string | null {
+    if (this.isReplica && !this.wasReplica) return DEMOTED;
+    const { slots } = this.worker.server;
+    if (slots === null) return null;
+    slots.sync();
+    const slot = slotOf(key, 0, key.length);
+    return slots.held.get(slot) !== true && (slots.isMine(slot) || slots.isImporting(slot)) ? null : SLOT_LEFT;
+  }
+
   private async delete(taken: Buffer[]): Promise<void> {
     const { executor, shardSteps } = this.worker;
     for (const [shard, keys] of Map.groupBy(taken, (key) => executor.ctx.shardOfKey(key, 0, key.length))) {
       await shardSteps.delete(shard, { db: this.db, event: GENERIC_EVENT.del, waitBits: WAIT_BITS }, (ks) => {
-        if (this.isReplica && !this.wasReplica) {
-          this.error ??= DEMOTED;
+        const refusal = this.refuseDeletion(keys[0]);
+        if (refusal !== null) {
+          this.error ??= refusal;
           this.nextKey = this.order.keys.length;
           return [];
         }
