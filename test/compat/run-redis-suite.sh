@@ -43,6 +43,8 @@ sed -i -e 's/\*NOPERM\*channels\*/*NOPERM*channel*/; s/\*NOPERM\*keys\*/*NOPERM*
   -e '/^        catch {r ACL LIST} e$/{N;d}' \
   -e '/setuser bob +@all +client|id/,/assert_equal {+@all} / s/assert_equal {+@all} /assert_equal {+@all +client|id} /' \
   "$copy"/tests/unit/acl*.tcl
+# DEBUG SLEEP stops only one worker, so a pause keeps the target of MIGRATE from replying.
+sed -i 's/\$rd debug sleep 1.0 ;/$second client pause 10000 write ;/' "$copy/tests/unit/dump.tcl"
 # Damaged payloads: what a server answers and that it lives on is asked for, the words of Redis's own log and its assertions are not.
 sed -i '/verify_log_message\|"ASSERTION FAILED"\|"listpack with dup elements"/d' "$copy/tests/integration/corrupt-dump.tcl"
 
