@@ -37,6 +37,7 @@ import {
   refuseByState,
   refuseToReplica,
   refuseToSubscriber,
+  whileSlotWaits,
 } from './gate.ts';
 import { hasLongPayload } from './long-payloads.ts';
 import type { MemoryBudget } from './memory-budget.ts';
@@ -226,7 +227,7 @@ export class Dispatcher {
       const region = this.admit(session, command, args, bits);
       if (region !== HERE) return this.passOn(session, command, args, region, start);
       this.evictor.makeRoomFor(command);
-      const refusal = refuseByState(command, this.facts, bits);
+      const refusal = refuseByState(command, this.facts, waitsForSlot ? whileSlotWaits(bits) : bits);
       if (refusal !== null) return this.replies.refuse(session, command, refusal, start);
       if (isPaused(command.flagBits, bits) && isPaused(this.flagsOf(command, args), bits)) {
         this.paused.add(session, args, bits);
@@ -388,7 +389,8 @@ export class Dispatcher {
     const { duringMulti } = command.spec;
     const flags = command.runsTransaction ? transaction.gateFlags(command) : this.flagsOf(command, args);
     // a shutdown refuses only EXEC: a Raft follower still passes the transaction on to the leader
-    const state = command.runsTransaction ? bits : bits & ~STATE.shuttingDown;
+    let state = command.runsTransaction ? bits : bits & ~STATE.shuttingDown;
+    if (waitsForSlot) state = whileSlotWaits(state);
     // queued commands take memory
     const refusal = refuseByFlags(duringMulti === 'ends' ? flags : flags | FLAG.denyoom, this.facts, state);
     if (refusal !== null) return this.replies.refuse(session, command, refusal, start);

@@ -77,6 +77,11 @@ export function refuseToReplica(command: Command): string | null {
   return command.run === null ? 'ERR Replica can only send REPLCONF' : "ERR Replica can't interact with the keyspace";
 }
 
+/** A replica holds the slots that it has won until it is their master. So the role counts only after the wait for a slot. */
+export function whileSlotWaits(bits: number): number {
+  return bits & ~(STATE.readOnly | STATE.stale);
+}
+
 /** Checks that depend on the state of the server (rule "decide under the latch"). Returns the error or null. */
 export function refuseByState(command: Command, facts: GateFacts, bits: number): string | null {
   // also those with the flag `loading` (WATCH): they would advance the time of a shard whose records are replayed

@@ -22,7 +22,7 @@ import type { CommandTiming } from './command-timing.ts';
 import type { Evictor } from './evictor.ts';
 import { BUSY, DONE, type Executor, GATE } from './executor.ts';
 import type { ForwardedCommands } from './forwarded-commands.ts';
-import { type GateFacts, isPaused, refuseByFlags, refuseByState } from './gate.ts';
+import { type GateFacts, isPaused, refuseByFlags, refuseByState, whileSlotWaits } from './gate.ts';
 import { beginBuild, continueBuild, dropBuild, hasLongPayload } from './long-payloads.ts';
 import { usesKeys } from './modes/session-modes.ts';
 import type { ReadyKeys } from './ready-keys.ts';
@@ -256,10 +256,11 @@ export class WaitingCommands {
         ? flagsWithScript(server.scripting, item.command, item.args)
         : transaction.gateFlags(item.command);
     executor.gateBits = bits & PROCESS_BITS;
+    const state = isHeld ? whileSlotWaits(bits) : bits;
     const refusal =
       transaction === null
-        ? (this.refuseUser(item) ?? refuseByState(item.command, facts, bits))
-        : refuseByFlags(flags, facts, bits);
+        ? (this.refuseUser(item) ?? refuseByState(item.command, facts, state))
+        : refuseByFlags(flags, facts, state);
     const mustPause = refusal === null && (isHeld || isPaused(flags, bits));
     this.setThrottled(item, mustPause && (bits & STATE.snapshotFull) !== 0);
     if (refusal !== null) {
