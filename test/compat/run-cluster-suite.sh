@@ -48,6 +48,8 @@ sed -i 's/\(server_is_up .* \$port\) 100\]/\1 900]/' "$work/tests/instances.tcl"
 # These tests use a replica without waiting for its first synchronization. Redis loads a small snapshot between two commands.
 in_sync='wait_for_condition 1000 50 {[RI 1 master_link_status] eq {up}} else {fail "no sync"}'
 sed -i "s/^ *\(.primary SET a 1\|set replica_digest \)/$in_sync; &/" "$tests"/{16,22}-*.tcl
+# CLIENT KILL answers before the connection is closed.
+sed -i 's/assert \({\[s $master_id connected_slaves\] == 0}\)/wait_for_condition 100 50 \1 else {fail "still connected"}/' "$tests"/22-*.tcl
 # CLIENT KILL closes the link to the master only after the transaction, which sleeps here. So the link is cut before it.
 sed -i -e '/R 0 CLIENT PAUSE/d' -e 's/R 5 client kill .*/R 5 select 0/' \
   -e 's/R 5 multi/R 0 CLIENT PAUSE 60000; R 5 client kill 127.0.0.1:$port0; &/' "$tests"/06-*.tcl

@@ -112,7 +112,8 @@ export function functionRestore(ctx: CommandContext, args: Args, reply: ReplyWri
       return reply.error('ERR Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.');
     policy = chosen;
   }
-  if (!isPayload(args.buf, args.starts[2], args.ends[2])) return reply.error(BAD_PAYLOAD);
+  // the dump of a server without libraries has no body
+  if (!isPayload(args.buf, args.starts[2], args.ends[2], 0)) return reply.error(BAD_PAYLOAD);
   const codes = codesIn(args.bytes(2));
   if (codes === null) return reply.error('ERR failed loading functions payload');
   const problem = restore(ctx, codes, policy);
