@@ -31,6 +31,8 @@ import type {
 import { readNodesFile } from './nodes-file.ts';
 import { commandOf, dependsOnKeys, slotsAtRisk } from './order-keys.ts';
 
+const SLOT_MOVES = { error: 'ERR The slot is being moved by CLUSTER MIGRATESLOTS' };
+
 export class ClusterMember {
   /** As the workers see it. `open` sets it. */
   view!: BusView;
@@ -109,9 +111,9 @@ export class ClusterMember {
 
   /** The commands of a client, several after EXEC. Returns their replies: RESP in latin1. */
   async answer(orders: readonly BusOrder[]): Promise<string[]> {
-    if (orders.some((order) => 'slot' in order && this.migrations.isMoving(order.slot)))
-      return orders.map(() => '-ERR The slot is being moved by CLUSTER MIGRATESLOTS\r\n');
-    return (await this.run(orders)).map(respOf);
+    const isRefused = orders.map((order) => 'slot' in order && this.migrations.isMoving(order.slot));
+    const replies = (await this.run(orders.filter((_, i) => !isRefused[i]))).values();
+    return isRefused.map((refused) => respOf(refused ? SLOT_MOVES : replies.next().value!));
   }
 
   /** Resolves when CLUSTER NODES shows the addresses that CONFIG SET has stored. */
