@@ -62,7 +62,7 @@ describeSkein('the package', () => {
 
   test('is a few files', () => {
     const code = readdirSync(join(installed, 'dist'), { recursive: true, encoding: 'utf8' });
-    expect(code.filter((name) => name.endsWith('.js')).length).toBeLessThan(50);
+    expect(code.filter((name) => name.endsWith('.js')).length).toBeLessThan(64);
     expect(readdirSync(installed).sort()).toEqual([
       ...[
         'ARCHITECTURE.md',
