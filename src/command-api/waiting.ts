@@ -102,7 +102,9 @@ export interface WatchedKeys {
 
 /** A reply of EXEC with gaps, because some of its commands are answered by other threads. */
 export interface SplicedReply {
-  /** Puts an answer into the next gap. Returns the whole reply, or null while gaps remain. */
+  /** The next answer is that of a MIGRATE. These keep their order, and so do all others, but one kind can overtake the other. */
+  expectMigrate(): void;
+  /** Puts an answer into the next gap of its kind. Returns the whole reply, or null while gaps remain. */
   fill(answer: Buffer): Buffer | null;
   /**
    * The complete reply begins at `start` of the reply buffer. Registers the writes that it shows, so that it waits for them (rule "durable

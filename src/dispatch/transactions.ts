@@ -40,19 +40,33 @@ export function execRefused(refusal: string): string {
   return `EXECABORT Transaction discarded because of: ${refusal.replace(/^ERR /, '')}`;
 }
 
+/** A place in the reply of EXEC whose answer comes later. */
+interface Gap {
+  readonly position: number;
+  readonly isOfMigrate: boolean;
+  answer: Buffer | null;
+}
+
 class ReplyWithGaps implements SplicedReply {
   private readonly executor: Executor;
-  private whole: Buffer;
   private readonly pieces: Buffer[];
+  private readonly gaps: Gap[];
   private readonly shards: readonly number[];
   private readonly changed: readonly number[];
   private readonly deposals: number | undefined;
+  private expectsMigrate = false;
 
   /** `pieces`: the reply before, between and behind the gaps; `shards`: the shards that it shows; `changed`: as in Transactions. */
-  constructor(executor: Executor, pieces: Buffer[], shards: readonly number[], changed: readonly number[]) {
+  constructor(
+    executor: Executor,
+    pieces: Buffer[],
+    gaps: Gap[],
+    shards: readonly number[],
+    changed: readonly number[],
+  ) {
     this.executor = executor;
-    this.whole = pieces[0];
-    this.pieces = pieces.slice(1);
+    this.pieces = pieces;
+    this.gaps = gaps;
     this.shards = shards;
     this.changed = changed;
     this.deposals = executor.batch.replies?.deposals;
@@ -70,11 +84,20 @@ class ReplyWithGaps implements SplicedReply {
     replies.addPlace(start, WIDE_WRITE, 0);
   }
 
+  expectMigrate(): void {
+    this.expectsMigrate = true;
+  }
+
   fill(answer: Buffer): Buffer | null {
-    this.whole = Buffer.concat([this.whole, answer, this.pieces.shift()!]);
-    if (this.pieces.length > 0) return null;
+    const { gaps } = this;
+    const gap = gaps.find((one) => one.answer === null && one.isOfMigrate === this.expectsMigrate)!;
+    gap.answer = Buffer.from(answer);
+    this.expectsMigrate = false;
+    if (gaps.some((one) => one.answer === null)) return null;
     const isLost = this.shards.length > 0 && this.deposals !== this.executor.batch.replies?.deposals;
-    return isLost ? UNKNOWN_OUTCOME : this.whole;
+    return isLost
+      ? UNKNOWN_OUTCOME
+      : Buffer.concat(this.pieces.flatMap((piece, i) => [piece, gaps[i]?.answer ?? NO_BYTES]));
   }
 }
 
@@ -91,8 +114,8 @@ export class Transactions {
   private readonly counters: Float64Array;
   /** The command that EXEC runs. */
   private readonly args = new Args();
-  /** Positions in the reply of the running EXEC where replies of other threads are missing. */
-  private readonly gaps: number[] = [];
+  /** Of the running EXEC. */
+  private readonly gaps: Gap[] = [];
   /** Commands of the running EXEC whose replies acknowledge a change. */
   private readonly changed: number[] = [];
 
@@ -192,7 +215,8 @@ export class Transactions {
       const start = reply.pos;
       at = transaction.load(at, args);
       const hasRun = this.runCommand(session, commands[i], args);
-      if (session.parked && reply.pos === start) this.gaps.push(start);
+      if (session.parked && reply.pos === start)
+        this.gaps.push({ position: start, isOfMigrate: commands[i].fullName === 'migrate', answer: null });
       if (hasRun && this.hasChanged(commands[i])) this.changed.push(i);
     }
     session.parked = parked;
@@ -241,11 +265,11 @@ export class Transactions {
   /** Removes a reply with gaps from the buffer; the session waits for the missing parts. */
   private detachReply(session: Session, mark: number): void {
     const { reply, executor, changed } = this;
-    const edges = [mark, ...this.gaps, reply.pos];
+    const gaps = this.gaps.splice(0);
+    const edges = [mark, ...gaps.map(({ position }) => position), reply.pos];
     const pieces = edges.slice(1).map((edge, i) => Buffer.from(reply.buf.subarray(edges[i], edge)));
-    this.gaps.length = 0;
     reply.rewind(mark);
     const shards = Array.from(executor.batch.touched.subarray(0, executor.batch.touchedCount));
-    session.spliced = new ReplyWithGaps(executor, pieces, shards, changed.slice());
+    session.spliced = new ReplyWithGaps(executor, pieces, gaps, shards, changed.slice());
   }
 }

@@ -241,6 +241,17 @@ test('in a transaction the replies keep their order, and a later write of the ke
   expect(await there.must('MGET', 'a', 'b')).toEqual(['1', '0']);
 });
 
+test('in a transaction its reply does not change places with one of the acceptor', async () => {
+  await here.must('SET', 'k', 'v');
+  const line = await HeldLine.to(target.port);
+  onTestFinished(() => line.close());
+  const replies = here.pipeline([['MULTI'], migrate(line, 'k'), ['BGREWRITEAOF'], ['EXEC']]);
+  const observer = await connect();
+  await waitUntil('the rewrite', async () => /aof_rewrites:[1-9]/.test(String(await observer.must('INFO'))));
+  line.release();
+  expect((await replies)[3]).toEqual(['OK', expect.stringMatching(/^Background/)]);
+});
+
 test('TLS and a password; a cached link serves only the same password, and is replaced when it has closed', async () => {
   await here.must('SET', 'k', 'v');
   await here.must('CONFIG', 'SET', 'tls-cluster', 'yes');

@@ -99,6 +99,7 @@ export class KeyMoves implements KeyMover {
     if (error === null) reply.ok();
     else reply.error(error);
     if (!move.isInExec) dispatcher.replies.finish(session, command, start);
+    session.spliced?.expectMigrate();
     dispatcher.replies.complete(session, start);
     dispatcher.publish();
   }
