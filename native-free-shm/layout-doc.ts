@@ -174,6 +174,7 @@ Latch, latch priority, doorbell, ring, heartbeats and counters: see the comment 
 Change table of a shard, 256 KiB of float64 journal positions by key hash, written only while replies can be held: src/journal/change-table.ts.
 Versions of a shard, 512 KiB of float64 counters by key hash, written only after OBJECT VERSION: src/shard/shard-versions.ts.
 Old blocks for the snapshots of connections, in the store of the copy-on-write snapshot: native-free-shm/block-versions.ts.
+In cluster mode, owners and holds of the slots: src/shard/slot-table.ts; hidden slots: src/shard/hidden-slots.ts; messages for other nodes: src/pubsub/bus-messages.ts; figures of the bus: src/cluster/bus-status.ts.
 Marks of the replication stream: src/replication/stream-marks.ts.
 The link of a replica to its master: src/replication/link-state.ts. Each database has a hidden twin, into which a replica loads: src/keyspace/keyspace.ts.
 Shard header and roots: src/shard/shared-memory.ts.
