@@ -420,8 +420,10 @@ export class InProcess {
     readEvictionSettings(this.settings, this.access.usage, this.executor.memory, this.evictor);
     this.timing.refresh();
     this.unsaid.beforeCommand();
+    // an earlier command that asked the acceptor leaves the session parked
+    const wasParked = session.parked;
     this.dispatcher.dispatch(session, this.args);
-    if (session.parked && COMMANDS.byId[session.lastCommand]?.payloadArg > 0) this.finishSteps(session);
+    if (session.parked && !wasParked && COMMANDS.byId[session.lastCommand]?.payloadArg > 0) this.finishSteps(session);
     if (session.lastCommand >= 0) this.unsaid.afterCommand(COMMANDS.byId[session.lastCommand], this.args);
     this.executor.batch.clear();
     const out = this.reply.buf.subarray(start, this.reply.pos);
