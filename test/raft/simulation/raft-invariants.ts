@@ -1,10 +1,20 @@
 /** What must hold after every turn. These checks see a fault long before a client would. */
+import { hasMajority } from '../../../src/raft/core/members.ts';
 import { NO_TERM } from '../../../src/raft/core/raft-log.ts';
 import type { Message, NodeId } from '../../../src/raft/core/raft-types.ts';
 import type { Region } from '../../../src/raft/region.ts';
 import type { SimulatedGroup } from './simulated-group.ts';
 import type { SimulatedProcess } from './simulated-process.ts';
 import { SHARDS } from './simulation-parts.ts';
+
+/** A sole voter wins at once. After a crash before its vote is stored, it may give that vote to another node. */
+function hasWonOnlyInMemory({ core, store }: Region): boolean {
+  return store.vote.term < core.term && hasMajority(core.log.members, (id) => id === core.id);
+}
+
+function hasActedAsLeader({ status, core: { log, term } }: Region): boolean {
+  return status.serves || log.termAt(log.stored) === term || log.termAt(log.committed) === term;
+}
 
 export class RaftInvariants {
   elections = 0;
@@ -22,7 +32,9 @@ export class RaftInvariants {
   checkProcess(process: SimulatedProcess): void {
     for (const region of process.regions.all) {
       this.checkCommitted(region);
-      if (region.core.role === 'leader') this.checkLeader(region);
+      if (region.core.role !== 'leader') continue;
+      if (!hasWonOnlyInMemory(region)) this.checkLeader(region);
+      else if (hasActedAsLeader(region)) throw new Error(`node ${region.core.id} leads before its vote is stored`);
     }
   }
 
@@ -30,6 +42,8 @@ export class RaftInvariants {
   checkMessage({ store }: Region, message: Message): void {
     if (message.kind === 'appended' && message.rejected === 0 && message.index > store.lastIndex)
       throw new Error(`round ${message.index} is acknowledged, but not stored`);
+    if (message.kind === 'append' && store.vote.term < message.term)
+      throw new Error(`the leader of term ${message.term} sends before its vote is stored`);
     if (message.kind !== 'voted' || message.isPreVote || !message.isGranted || store.vote.term > message.term) return;
     if (store.vote.term < message.term || store.vote.votedFor !== message.to)
       throw new Error(`the vote of term ${message.term} is given, but not stored`);
