@@ -111,7 +111,7 @@ export class SlotImport extends MigrationJob {
     return askWorker(this.acceptor, { type: 'apply', slots: this.slots, frames: this.frames.add(piece) });
   }
 
-  /** The source will delete its keys. So they must survive a crash and a failover of this node, whatever appendfsync says. */
+  /** The source will delete its keys. So they must survive a crash and a failover of this node, with any appendfsync. */
   private async sync(): Promise<void> {
     if (this.frames.isInRecord) throw new MigrationError('The last record is incomplete');
     this.enter('waiting-for-paused');
