@@ -85,6 +85,9 @@ function allowsCommand(selector: Selector, command: Command, args: Args): boolea
 function deniedKey(selector: Selector, command: Command, args: Args): number {
   const { spec, firstKey, onlyKeyUse } = command;
   if (onlyKeyUse >= 0) return isKeyAllowed(selector, args, firstKey, onlyKeyUse) ? 0 : firstKey;
+  // the specs of MIGRATE also name arguments that are no keys
+  if (spec.findKeys !== undefined && spec.keys.some(({ flags }) => flags.includes('incomplete')))
+    return deniedUnspecified(selector, command, args);
   const variable = spec.keyUse?.(args);
   const positions = new Int32Array(args.count);
   let denied = 0;
