@@ -26,6 +26,8 @@ export class DataLink {
   readonly journal: JournalMemory;
   readonly control: JournalControl;
   readonly ports: DataPorts;
+  /** New regions whose shards the workers still count to the region that they were split from. */
+  openingRegions = 0;
   private readonly raft: RaftWords;
   /** By thread number. */
   private readonly doorbells: Doorbell[];
@@ -107,7 +109,8 @@ class LinkedRegion implements RegionData {
     this.link = link;
     this.words = words;
     this.shards = shards;
-    this.ask({ kind: 'open' }, () => {});
+    link.openingRegions++;
+    this.ask({ kind: 'open' }, () => link.openingRegions--);
   }
 
   private ask(task: RegionTask, take: (outcome: RegionOutcome) => void): void {
@@ -202,13 +205,18 @@ class LinkedRegion implements RegionData {
       words.confirmedTicket(TICKET.index) !== status.indexReadsConfirmed ||
       words.confirmedTicket(TICKET.log) !== status.logReadsConfirmed;
     if (!isDescribed) words.description.write((this.description = { role, disk, members }));
-    words.store(status);
+    words.store(link.openingRegions === 0 ? status : this.withOldFreshness(status));
     if (!isDescribed || hasNewLeader) link.ringWorkers();
     else if (hasConfirmed || words.takeCopiesAsked()) link.ringWaiters();
     if (this.endPause !== null && (!status.serves || this.areReadsConfirmed)) {
       queueMicrotask(this.endPause);
       this.endPause = null;
     }
+  }
+
+  /** The log of this region says nothing about the age of shards that it has given away. */
+  private withOldFreshness(status: RegionStatus): RegionStatus {
+    return { ...status, freshAtMs: Math.min(status.freshAtMs, this.words.status[STATUS.freshAtMs]) };
   }
 
   private get areReadsConfirmed(): boolean {

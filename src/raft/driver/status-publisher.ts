@@ -9,25 +9,28 @@ import type { ReadConfirmations } from './read-confirmations.ts';
 
 const NO_FOLLOWERS: RegionStatus['followers'] = [];
 
+/** Before the first turn of a region. */
+export const NO_STATUS: Readonly<RegionStatus> = {
+  role: 'follower',
+  term: 0,
+  leader: NOBODY,
+  members: NO_MEMBERS,
+  serves: false,
+  lastIndex: 0,
+  stored: 0,
+  committed: 0,
+  applied: 0,
+  snapshotIndex: 0,
+  indexReadsConfirmed: 0,
+  logReadsConfirmed: 0,
+  leaseUntilMs: -Infinity,
+  freshAtMs: -Infinity,
+  disk: 'ok',
+  followers: NO_FOLLOWERS,
+};
+
 export class StatusPublisher {
-  readonly status: RegionStatus = {
-    role: 'follower',
-    term: 0,
-    leader: NOBODY,
-    members: NO_MEMBERS,
-    serves: false,
-    lastIndex: 0,
-    stored: 0,
-    committed: 0,
-    applied: 0,
-    snapshotIndex: 0,
-    indexReadsConfirmed: 0,
-    logReadsConfirmed: 0,
-    leaseUntilMs: -Infinity,
-    freshAtMs: -Infinity,
-    disk: 'ok',
-    followers: NO_FOLLOWERS,
-  };
+  readonly status: RegionStatus = { ...NO_STATUS };
   private readonly region: DriverContext;
   private readonly writer: LogWriter;
   private readonly driver: DataDriver;
