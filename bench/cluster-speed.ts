@@ -11,6 +11,7 @@ import { type ServerCommand, STOCK } from '../test/server/server-command.ts';
 import { ServerGroup } from '../test/server/server-process.ts';
 import { PATIENCE_MS, pauseFor, waitUntil } from '../test/server/wait-until.ts';
 import { compareInPairs } from './paired-runs.ts';
+import { redirectCheckTable } from './redirect-check.ts';
 import { bundledSkein, conditions, Printout } from './run-options.ts';
 import { alternate, type Figures, figureTable } from './taking-turns.ts';
 
@@ -45,6 +46,7 @@ async function measureCommands(pairs: number): Promise<void> {
     table,
     '',
   );
+  printout.add('## A pipelined GET without sockets', '', redirectCheckTable(), '');
 }
 
 /** Milliseconds from the cause until the replica accepts a write. */

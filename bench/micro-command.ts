@@ -4,58 +4,20 @@
  *   npx node bench/micro-command.ts [keys] [rounds]
  */
 import { COMMANDS } from '../src/commands/command-table.ts';
-import { PipelineReader } from '../src/dispatch/pipeline-reader.ts';
 import { favourInlining } from '../src/env/compiler.ts';
-import { RequestReader } from '../src/resp/request-reader.ts';
 import { InProcess } from '../test/unit/commands/in-process.ts';
+import { frames, pipelineRunner } from './socketless-load.ts';
 
 favourInlining();
 const KEYS = Number(process.argv[2] ?? 1_000_000);
 const ROUNDS = Number(process.argv[3] ?? 7);
 const COMMANDS_PER_ROUND = 256 * 1024;
-const PIPELINE = 64;
 
 const server = new InProcess({ journalled: false, arenaBytes: 4 * 2 ** 30, shards: 1 });
-const { dispatcher, executor, reply, session } = server.parts();
-const pipeline = new PipelineReader(executor);
-const reader = new RequestReader();
+const { session } = server.parts();
+const run = pipelineRunner(server.parts());
 let seed = 1;
 const random = (): number => (seed = (Math.imul(seed, 1664525) + 1013904223) >>> 0);
-
-function frames(set: boolean, count: number, key: () => number): Buffer {
-  const parts: string[] = [];
-  for (let i = 0; i < count; i++) {
-    const name = `key:${String(key()).padStart(12, '0')}`;
-    parts.push(
-      set ? `*3\r\n$3\r\nSET\r\n$16\r\n${name}\r\n$8\r\nxxxxxxxx\r\n` : `*2\r\n$3\r\nGET\r\n$16\r\n${name}\r\n`,
-    );
-  }
-  return Buffer.from(parts.join(''), 'latin1');
-}
-
-/** Runs a buffer of commands as a connection does. Returns nanoseconds per command. */
-function run(buf: Buffer): number {
-  const begun = performance.now();
-  let pos = 0;
-  let inBatch = 0;
-  while (pos < buf.length) {
-    pipeline.read(reader, buf, pos, buf.length, 0);
-    for (let i = 0; i < pipeline.count; ) {
-      const ran =
-        i + 1 < pipeline.count ? dispatcher.pipelineBatch.run(session, pipeline, i, Number.POSITIVE_INFINITY) : 0;
-      if (ran === 0) dispatcher.dispatchCommand(session, pipeline.commands[i], pipeline.args[i]);
-      i += Math.max(ran, 1);
-    }
-    pos = pipeline.ends[pipeline.count - 1];
-    inBatch += pipeline.count;
-    if (inBatch >= PIPELINE) {
-      inBatch = 0;
-      executor.batch.clear();
-      reply.rewind(0);
-    }
-  }
-  return ((performance.now() - begun) * 1e6) / COMMANDS_PER_ROUND;
-}
 
 const median = (xs: number[]): number => xs.sort((a, b) => a - b)[xs.length >> 1];
 for (let i = 0; i < KEYS; i += COMMANDS_PER_ROUND) {
