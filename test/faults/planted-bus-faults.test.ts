@@ -39,9 +39,30 @@ const FAULTS: readonly (Plant & { name: string; finding: RegExp })[] = [
   {
     name: 'one vote wins',
     file: ELECTIONS,
-    text: 'election.votes.size < state.quorum()',
-    replacement: 'election.votes.size < 1',
-    finding: /second owner of a slot in epoch \d/,
+    text: 'countVotes(state, election) < state.quorum()',
+    replacement: 'countVotes(state, election) < 1',
+    finding: /wins epoch \d+ with 1 of/,
+  },
+  {
+    name: 'TAKEOVER takes an epoch that is in use',
+    file: 'src/cluster/bus/bus-commands.ts',
+    text: 'state.currentEpoch + 1',
+    replacement: 'state.currentEpoch',
+    finding: /without a vote, but knows epoch \d/,
+  },
+  {
+    name: 'an imported slot gets no new epoch',
+    file: 'src/cluster/bus/ownership-commands.ts',
+    text: 'bumpEpoch(state);',
+    replacement: ';',
+    finding: /imports a slot in epoch \d/,
+  },
+  {
+    name: 'a claim with an equal epoch wins',
+    file: 'src/cluster/bus/slot-claims.ts',
+    text: 'owner.epoch >= epoch',
+    replacement: 'owner.epoch > epoch',
+    finding: /gives up slot \d/,
   },
   {
     name: 'a node serves slots before the save',

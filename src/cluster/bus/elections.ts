@@ -25,9 +25,14 @@ export function runElection(state: BusState): void {
   if (election === null || election.isForced !== isForced || state.now - election.startsAt > 2 * windowMs)
     election = state.election = planElection(state, master, isForced);
   if (election.epoch === 0) return startWhenDue(state, master, election);
-  if (state.now - election.startsAt > windowMs || election.votes.size < state.quorum()) return;
+  if (state.now - election.startsAt > windowMs || countVotes(state, election) < state.quorum()) return;
   state.log('notice', "Failover election won: I'm the new master.");
   replaceMaster(state, master, election.epoch);
+}
+
+/** A voter may have been replaced since its vote. With the vote of its successor, one group would count twice. */
+function countVotes(state: BusState, { votes }: Election): number {
+  return state.voters().filter((node) => votes.has(node)).length;
 }
 
 function mayReplace(state: BusState, master: KnownNode): boolean {

@@ -5,7 +5,7 @@ import { notePong, onFailPacket } from './failure-detection.ts';
 import { type KnownNode, type Link, NEVER } from './known-node.ts';
 import { answerPing, bindAccepted, closeLink } from './link-upkeep.ts';
 import { noteFinalOffset, onPauseRequest } from './manual-failover.ts';
-import { addressOf, identify, learnDetails, learnGossip, learnOwnIp, moveTo, startHandshake } from './membership.ts';
+import { addressOf, identify, learnDetails, learnGossip, learnOwnIp, moveTo, onStrangerMeet } from './membership.ts';
 import type { Heartbeat, Packet } from './packet.ts';
 import { learnClaim, onUpdate } from './slot-claims.ts';
 
@@ -19,7 +19,7 @@ export function onPacket(state: BusState, link: Link, packet: Packet): void {
   // A stranger gets a pong, but only MEET makes it a member. So two clusters do not merge by accident.
   const sender = state.find(header.sender);
   if (sender !== undefined && sender !== state.myself) onMemberPacket(state, sender, link, packet);
-  else if (sender === undefined && type === 'meet') startHandshake(state, addressOf(header, link), 'ping');
+  else if (sender === undefined && type === 'meet') onStrangerMeet(state, addressOf(header, link));
   if (type !== 'ping' && type !== 'meet') return;
   if (link.id < 0) learnOwnIp(state, link, type === 'meet');
   // After any UPDATE: a master that returns hears of its successor before it counts this node as reachable.

@@ -17,6 +17,8 @@ import {
 
 /** The signature and the length. */
 export const PREFIX_BYTES = 8;
+/** Up to the end of the sender's id. */
+export const SENDER_END = 80;
 const SIGNATURE = 0x52436d62; // RCmb
 const VERSION = 1;
 const HEADER_BYTES = 2256;
@@ -50,6 +52,11 @@ const MARK = { paused: 1, forced: 2, extensions: 4 };
 export function packetLength(bytes: Buffer): number {
   const length = bytes.readUInt32BE(AT.length);
   return bytes.readUInt32BE(0) === SIGNATURE && length >= HEADER_BYTES && length <= MAX_BYTES ? length : -1;
+}
+
+/** Of the packet that begins with these SENDER_END bytes. It need not be a valid id. */
+export function senderOf(bytes: Buffer): string {
+  return bytes.toString('latin1', AT.sender, SENDER_END);
 }
 
 /** Null: malformed, or of an unknown version or type. The channel and the message of a publication are views of `bytes`. */

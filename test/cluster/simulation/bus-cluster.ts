@@ -5,6 +5,7 @@ import { VirtualTime } from '../../raft/simulation/virtual-time.ts';
 import { BusInvariants, disagreement } from './bus-invariants.ts';
 import { BusNetwork } from './bus-network.ts';
 import { BusNode } from './bus-node.ts';
+import { EpochChecks } from './epoch-checks.ts';
 
 const SETTINGS: BusSettings = {
   nodeTimeoutMs: 2000,
@@ -24,6 +25,7 @@ export class BusCluster {
   readonly nodes: BusNode[] = [];
   readonly network: BusNetwork;
   readonly invariants = new BusInvariants();
+  readonly epochs = new EpochChecks();
   private readonly print?: (line: string) => void;
   private lastHost = 0;
 

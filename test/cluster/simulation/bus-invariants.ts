@@ -1,9 +1,10 @@
-/** What must hold at every moment, and what must hold in the end. The checks see only outputs and disks. */
+/** What must hold at every moment, and what must hold in the end. The checks see only outputs and disks. epoch-checks.ts has more. */
 import type { BusOutput } from '../../../src/cluster/bus/bus-types.ts';
 import { FLAG, type Header, type Packet } from '../../../src/cluster/bus/packet.ts';
-import { intersect, sameSlots, subtract, union } from '../../../src/cluster/bus/slot-ranges.ts';
+import { intersect, sameSlots, subtract } from '../../../src/cluster/bus/slot-ranges.ts';
 import type { SlotRange } from '../../../src/cluster/topology.ts';
 import type { BusNode } from './bus-node.ts';
+import { violate } from './epoch-checks.ts';
 
 /** What one id has said, over all its restarts. */
 class Statements {
@@ -11,14 +12,10 @@ class Statements {
   epoch = 0;
   slots: SlotRange[] = [];
   readonly votes = new Set<number>();
-  readonly candidacies = new Set<number>();
-  /** By epoch. */
-  readonly claims = new Map<number, SlotRange[]>();
 }
 
 export class BusInvariants {
   votes = 0;
-  wins = 0;
   updates = 0;
   private readonly said = new Map<string, Statements>();
 
@@ -44,8 +41,8 @@ export class BusInvariants {
       if (node.disk!.lastVoteEpoch < epoch) violate(node, `votes in epoch ${epoch} before the save`);
       said.votes.add(epoch);
       this.votes++;
-    } else if (type === 'auth-req') said.candidacies.add(epoch);
-    else if (epoch < said.currentEpoch) violate(node, `lets its current epoch fall to ${epoch}`);
+    } else if (type !== 'auth-req' && epoch < said.currentEpoch)
+      violate(node, `lets its current epoch fall to ${epoch}`);
     said.currentEpoch = Math.max(said.currentEpoch, epoch);
     if (type === 'update') this.updates++;
     if (header.master === null && (header.slots !== said.slots || header.epoch !== said.epoch))
@@ -55,21 +52,9 @@ export class BusInvariants {
   private checkClaim(node: BusNode, said: Statements, { epoch, slots }: Header): void {
     if (slots.length === 0) return;
     if (epoch < said.epoch) violate(node, `lets the epoch of its slots fall to ${epoch}`);
-    const isElected = said.candidacies.has(epoch);
-    if (isElected && epoch > said.epoch) this.wins++;
     said.epoch = epoch;
     said.slots = slots;
-    said.claims.set(epoch, union(said.claims.get(epoch) ?? [], slots));
-    // TAKEOVER, SETSLOT and collisions take an epoch without a vote. The protocol lets such an epoch occur twice, and repairs it.
-    if (!isElected) return;
-    for (const other of this.said.values())
-      if (other !== said && other.candidacies.has(epoch) && intersect(other.claims.get(epoch) ?? [], slots).length > 0)
-        violate(node, `is the second owner of a slot in epoch ${epoch}`);
   }
-}
-
-function violate(node: BusNode, what: string): never {
-  throw new Error(`${node.ip} ${what}`);
 }
 
 /** Null: the cluster is up, and each node sees each other one as that sees itself. */

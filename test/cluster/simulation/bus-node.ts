@@ -101,7 +101,10 @@ export class BusNode {
     if (!this.isRunning) return;
     if (this.backlog !== null) return void this.backlog.push(event);
     if (event.type === 'link-down') this.ends.delete(event.link);
-    for (const output of step(this.state, event, this.now())) {
+    const { epoch, slots } = this.state.myself;
+    const outputs = step(this.state, event, this.now());
+    this.cluster.epochs.check(this, event, { epoch, slots, view: this.view });
+    for (const output of outputs) {
       this.cluster.invariants.check(this, output);
       this.onOutput?.(output);
       this.carryOut(output);

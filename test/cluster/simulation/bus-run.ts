@@ -47,7 +47,8 @@ export function runBusSeed(seed: number, coverage: BusCoverage, print?: (line: s
     throw new Error(`${(cause as Error).message}\nreplay: ${replay}`, { cause });
   }
   coverage.seeds++;
-  for (const name of ['votes', 'wins', 'updates'] as const) coverage[name] += cluster.invariants[name];
+  for (const name of ['votes', 'updates'] as const) coverage[name] += cluster.invariants[name];
+  coverage.wins += cluster.epochs.wins;
 }
 
 function causeFaults(cluster: BusCluster): number {

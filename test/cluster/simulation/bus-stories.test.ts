@@ -8,6 +8,7 @@ import { BusCluster } from './bus-cluster.ts';
 import type { BusNode } from './bus-node.ts';
 
 const OK = { status: 'OK' };
+const NO_EXTENSIONS = { hostname: '', humanName: '', groupId: '', forgotten: [] };
 
 /** Masters a, b and c. `replica` belongs to a, and so does nodes[6]. */
 function formed(replicas = 3, settings: Partial<BusSettings> = {}) {
@@ -163,9 +164,48 @@ describe('manual failover', () => {
     const late = [a, replica].map((node) => ({ node, header: headerOf(node.state) }));
     cluster.run(replica, { name: 'failover', mode: 'default' });
     cluster.until('c has heard', () => c.recordOf(a)!.master === replica.id);
-    const extensions = { hostname: '', humanName: '', groupId: '', forgotten: [] };
-    for (const { node, header } of late) inject(node, c, { type: 'pong', header, gossip: [], extensions });
+    for (const { node, header } of late)
+      inject(node, c, { type: 'pong', header, gossip: [], extensions: NO_EXTENSIONS });
     expect([c.recordOf(a)!.master, c.recordOf(replica)!.slots]).toEqual([replica.id, replica.slots]);
+  });
+});
+
+describe('epochs', () => {
+  test('the votes of a master and of its successor count as one', () => {
+    const { cluster, time, network, nodes, a, b, c, replica } = formed();
+    const candidate = nodes[5];
+    // `replica` replaces a, but a and the candidate hear only of the new epoch
+    const isKeptFrom = (from: BusNode, to: BusNode) => to === a || (to === candidate && from === replica);
+    network.drops = ({ type }, from, to) => {
+      if (type === 'auth-req') return to === b || to === c;
+      return type !== 'auth-ack' && isKeptFrom(from, to);
+    };
+    cluster.run(replica, { name: 'failover', mode: 'takeover' });
+    cluster.until('the epoch is known', () => candidate.view.currentEpoch === replica.view.currentEpoch);
+    replica.saveMs = 3000;
+    cluster.run(candidate, { name: 'failover', mode: 'force' });
+    time.pass(100);
+    network.heal();
+    cluster.until('the successor is known', () => candidate.recordOf(replica)!.slots.length > 0);
+    expect(cluster.invariants.votes).toBe(1);
+    time.pass(3000);
+    expect([cluster.invariants.votes, candidate.slots]).toEqual([2, []]);
+  });
+
+  test('two replicas that know different masters can win one epoch, and the smaller id keeps the slots', () => {
+    const { cluster, network, nodes, a, b, replica } = formed(7);
+    const rivals = [nodes[4], nodes[7]];
+    network.isolate(a, b, rivals[0]);
+    cluster.run(a, { name: 'bumpepoch' });
+    cluster.run(replica, { name: 'failover', mode: 'takeover' });
+    cluster.time.pass(100);
+    for (const node of rivals) cluster.run(node, { name: 'failover', mode: 'force' });
+    cluster.until('both have won', () => rivals.every((node) => node.slots.length > 0));
+    expect(rivals[0].view.nodes[0].epoch).toBe(rivals[1].view.nodes[0].epoch);
+    network.heal();
+    cluster.settle();
+    const [smaller, larger] = rivals.sort((x, y) => (x.id < y.id ? -1 : 1));
+    expect([larger, b].map((node) => node.following?.ip)).toEqual([smaller.ip, smaller.ip]);
   });
 });
 
@@ -239,6 +279,28 @@ describe('members', () => {
     expect(a.view.nodes.length).toBe(4);
     time.pass(2000);
     expect(a.view.nodes.length).toBe(3);
+  });
+
+  test('packets cannot add nodes, bans or handshakes without end', () => {
+    const { a, b } = formed(0);
+    const header = headerOf(b.state);
+    const ids = (prefix: string) => Array.from({ length: 5000 }, (_, i) => prefix + String(i).padStart(39, '0'));
+    const address = { ...header.address, ip: '10.9.9.9' };
+    a.take({ type: 'link-up', link: -1000, remoteIp: address.ip, localIp: a.ip });
+    a.state.facts.isStuck = true; // the network does not know this link, so it must carry no pong
+    for (const [busPort, sender] of ids('c').slice(0, 1100).entries()) {
+      const stranger = { ...header, sender, address: { ...address, busPort } };
+      a.take({
+        type: 'packet',
+        link: -1000,
+        packet: { type: 'meet', header: stranger, gossip: [], extensions: NO_EXTENSIONS },
+      });
+    }
+    expect(a.state.peers.size).toBe(2 + 1024);
+    const gossip = ids('a').map((id) => ({ id, address, flags: FLAG.master, pingSent: 0, pongReceived: 0 }));
+    const forgotten = ids('b').map((id) => ({ id, seconds: 60 }));
+    inject(b, a, { type: 'pong', header, gossip, extensions: { ...NO_EXTENSIONS, forgotten } });
+    expect([a.state.peers.size, a.state.forgotten.size]).toEqual([4096, 4096]);
   });
 
   test('FORGET reaches all nodes, and its ban ends', () => {
