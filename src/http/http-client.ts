@@ -10,7 +10,7 @@ import Denque from 'denque';
 import type { User } from '../acl/user.ts';
 import { authenticate, WRONG_PASSWORD } from '../command-api/authentication.ts';
 import { REPLY_MODE } from '../command-api/reply-mode.ts';
-import type { ServerContext, Session } from '../command-api/session.ts';
+import { ASKING, type ServerContext, type Session } from '../command-api/session.ts';
 import { READ_MODE } from '../raft/raft-memory.ts';
 import type { CommandConnection, HttpWorker, ReplyTaker } from './command-connection.ts';
 import { CommandFrames, type CommandWords } from './command-frames.ts';
@@ -173,6 +173,8 @@ function isClean(session: Session, user: User | null): boolean {
     session.name === '' &&
     session.replyMode === REPLY_MODE.on &&
     session.readMode === READ_MODE.standard &&
+    session.asking !== ASKING.next &&
+    !session.readsReplica &&
     !session.hasMode &&
     !session.isSubscriber &&
     !session.isMonitor &&
