@@ -1,4 +1,6 @@
 /** The connections of the bus. */
+import { once } from 'node:events';
+import { readFileSync } from 'node:fs';
 import net from 'node:net';
 import tls from 'node:tls';
 import { afterAll, beforeAll, expect, test } from 'vitest';
@@ -7,6 +9,13 @@ import { freePort, ServerGroup } from '../server/server-process.ts';
 import { tlsClient, tlsOptions } from '../server/tls-server.ts';
 import { type ClusterNode, HOST } from './cluster-node.ts';
 import { TestCluster } from './test-cluster.ts';
+
+/** The MEET of a node that is not in this cluster, as a PING. */
+const STRANGE_PING = readFileSync(new URL('../unit/cluster/bus-samples/redis-7.2.meet', import.meta.url)).fill(
+  0,
+  12,
+  14,
+);
 
 const servers = new ServerGroup();
 let cluster: TestCluster;
@@ -50,7 +59,7 @@ test('a killed link is dialled again, and the other one stays', async () => {
 
 test('strangers are disconnected, and the links of nodes stay', async () => {
   const before = await links();
-  for (const text of ['GET / HTTP/1.1\r\n\r\n', 'RCmb\0\0\0\0']) {
+  for (const text of ['GET / HTTP/1.1\r\n\r\n', 'RCmb\0\0\0\0', 'RCmb\x30\0\0\0'.padEnd(80, '0')]) {
     const socket = net.connect(node.busPort, HOST);
     socket.write(text);
     await closed(socket);
@@ -59,6 +68,37 @@ test('strangers are disconnected, and the links of nodes stay', async () => {
   await Promise.race(silent.map(closed));
   for (const socket of silent) socket.destroy();
   expect(await links()).toEqual(before);
+});
+
+test('a ping does not make a stranger a member', async () => {
+  const sockets: net.Socket[] = [];
+  const ends: Promise<unknown>[] = [];
+  while (sockets.length < 140) {
+    const socket = net.connect(node.busPort, HOST);
+    sockets.push(socket);
+    ends.push(closed(socket));
+    socket.write(STRANGE_PING);
+    await once(socket, 'data');
+  }
+  await ends[0];
+  for (const socket of sockets) socket.destroy();
+});
+
+test('a stranger that reads no pongs is disconnected', async () => {
+  const socket = net.connect(node.busPort, HOST).on('error', () => {});
+  const pings = Buffer.concat(Array(100).fill(STRANGE_PING));
+  for (let bytes = 0; !socket.destroyed; bytes += pings.length) {
+    expect(bytes).toBeLessThan(100e6);
+    await new Promise((sent) => socket.write(pings, sent));
+  }
+});
+
+test('a member can send a long message', async () => {
+  const received = async () => (await node.clusterInfo())['cluster_stats_messages_publish_received'];
+  await cluster.until('the message has come', async () => {
+    await peer.must('PUBLISH', 'channel', Buffer.alloc(2_000_000));
+    return (await received()) !== undefined;
+  });
 });
 
 test('a link to a node that reads nothing is closed at cluster-link-sendbuf-limit', async () => {

@@ -9,9 +9,9 @@ import { listenTcp } from '../listener.ts';
 import { listenOptions } from '../raft/node/own-address.ts';
 import { PLAIN_TRANSPORT, transportOf } from '../raft/peers/peer-transport.ts';
 import { isPort } from './bus-settings.ts';
-import { PacketSocket } from './packet-socket.ts';
+import { PacketSocket, STRANGER_BYTES } from './packet-socket.ts';
 
-/** Silent strangers must not use up the file descriptors. The oldest goes first, so they cannot keep a node out by waiting. */
+/** Strangers must not use up the file descriptors. The oldest goes first, so they cannot keep a node out by waiting. */
 const MOST_STRANGERS = 128;
 /** The core watches only the links that it has dialled. */
 const KEEP_ALIVE_SECONDS = 30;
@@ -24,6 +24,7 @@ export interface SocketOwner {
   readonly isRunning: boolean;
   handle(event: BusEvent): void;
   peerOf(link: LinkId): string | null;
+  knows(node: string): boolean;
   log(level: 'verbose' | 'warning', text: string): void;
 }
 
@@ -32,7 +33,7 @@ export class BusSockets {
   droppedType = -1;
   private readonly owner: SocketOwner;
   private readonly links = new Map<LinkId, PacketSocket>();
-  /** Accepted links that have brought no packet yet. */
+  /** Accepted links on which no known node has sent yet. */
   private readonly strangers = new Set<LinkId>();
   private readonly sent = PACKET_TYPES.map(() => 0);
   private readonly received = PACKET_TYPES.map(() => 0);
@@ -72,7 +73,7 @@ export class BusSockets {
     socket.on('error', () => {});
     if (!this.owner.isRunning) return void socket.destroy();
     const [oldest] = strangers;
-    if (strangers.size >= MOST_STRANGERS) this.drop(oldest, 'too many connections send nothing');
+    if (strangers.size >= MOST_STRANGERS) this.drop(oldest, 'too many connections of unknown nodes');
     const link = --this.lastAccepted;
     strangers.add(link);
     this.add(link, this.transport.accept(socket));
@@ -87,8 +88,12 @@ export class BusSockets {
   }
 
   private add(link: LinkId, socket: Socket): void {
-    const receive = (bytes: Buffer): void => this.receive(link, bytes);
-    this.links.set(link, new PacketSocket(socket, receive, (reason) => this.drop(link, reason)));
+    const connection = new PacketSocket(socket, {
+      onPacket: (bytes) => this.receive(link, bytes),
+      onEnd: (reason) => this.drop(link, reason),
+      knows: (node) => this.owner.knows(node),
+    });
+    this.links.set(link, connection);
   }
 
   private noteUp(link: LinkId): void {
@@ -104,10 +109,15 @@ export class BusSockets {
     const packet = decodePacket(bytes, this.isTls);
     if (packet === null) return;
     const type = PACKET_TYPES.indexOf(packet.type);
-    this.strangers.delete(link);
     this.received[type]++;
     if (this.droppedType !== type && this.droppedType !== ALL_TYPES)
       this.owner.handle({ type: 'packet', link, packet });
+    if (this.strangers.has(link)) this.reviewStranger(link);
+  }
+
+  private reviewStranger(link: LinkId): void {
+    if (this.owner.peerOf(link) !== null) this.strangers.delete(link);
+    else if (this.links.get(link)!.socket.writableLength > STRANGER_BYTES) this.drop(link, 'it reads no answers');
   }
 
   send(links: readonly LinkId[], packet: Packet): void {

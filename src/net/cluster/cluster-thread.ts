@@ -132,8 +132,7 @@ export class ClusterThread implements SocketOwner {
     this.status.countLinkKill(-1);
     for (const publication of this.heldPublications.splice(0)) this.publish(publication);
     this.publishFigures();
-    const isKnown = viewOf(this.state).nodes.some(({ id }) => id === order.node);
-    return isKnown ? { status: 'OK' } : { error: `ERR Unknown node ${order.node}` };
+    return this.knows(order.node) ? { status: 'OK' } : { error: `ERR Unknown node ${order.node}` };
   }
 
   // ---- outputs
@@ -193,6 +192,10 @@ export class ClusterThread implements SocketOwner {
 
   peerOf(link: LinkId): string | null {
     return peerOfLink(this.state, link);
+  }
+
+  knows(node: string): boolean {
+    return this.state.find(node) !== undefined;
   }
 
   log(level: 'verbose' | 'notice' | 'warning', text: string): void {

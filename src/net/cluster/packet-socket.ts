@@ -1,23 +1,32 @@
 /** One connection of the bus: cuts its input into packets, and sends the packets of one turn of the event loop together. */
 import type { Socket } from 'node:net';
-import { PREFIX_BYTES, packetLength } from '../../cluster/bus/packet-codec.ts';
+import { PREFIX_BYTES, packetLength, SENDER_END, senderOf } from '../../cluster/bus/packet-codec.ts';
+
+/** Limits the packets of an unknown node, and the answers that it has not read. Heartbeats are shorter. */
+export const STRANGER_BYTES = 1 << 20;
+
+interface PacketTaker {
+  onPacket(bytes: Buffer): void;
+  onEnd(reason: string): void;
+  knows(node: string): boolean;
+}
 
 export class PacketSocket {
   readonly socket: Socket;
   readonly createdMs = Date.now();
   isUp = false;
-  private readonly onPacket: (bytes: Buffer) => void;
+  private readonly taker: PacketTaker;
   private chunks: Buffer[] = [];
   private chunkBytes = 0;
   private neededBytes: number = PREFIX_BYTES;
 
-  constructor(socket: Socket, onPacket: (bytes: Buffer) => void, onEnd: (reason: string) => void) {
+  constructor(socket: Socket, taker: PacketTaker) {
     this.socket = socket;
-    this.onPacket = onPacket;
+    this.taker = taker;
     socket.setNoDelay(true);
     socket.on('data', (chunk: Buffer) => this.receive(chunk));
-    socket.on('error', (error) => onEnd(error.message));
-    for (const event of ['end', 'close']) socket.on(event, () => onEnd('the connection was closed'));
+    socket.on('error', (error) => taker.onEnd(error.message));
+    for (const event of ['end', 'close']) socket.on(event, () => taker.onEnd('the connection was closed'));
     socket.resume();
   }
 
@@ -41,13 +50,22 @@ export class PacketSocket {
     if ((this.chunkBytes += chunk.length) < this.neededBytes) return;
     let rest = this.chunks.length === 1 ? chunk : Buffer.concat(this.chunks);
     while (!this.socket.destroyed) {
-      this.neededBytes = rest.length < PREFIX_BYTES ? PREFIX_BYTES : packetLength(rest);
+      this.neededBytes = this.bytesToAwait(rest);
       if (this.neededBytes < 0) return void this.socket.destroy(new Error('bad length or signature of a packet'));
       if (this.neededBytes > rest.length) break;
-      this.onPacket(rest.subarray(0, this.neededBytes));
+      this.taker.onPacket(rest.subarray(0, this.neededBytes));
       rest = rest.subarray(this.neededBytes);
     }
     this.chunkBytes = rest.length;
     this.chunks = rest.length === 0 ? [] : [rest];
+  }
+
+  /** The length of the next packet, or of the part that decides about it. -1: it is refused. */
+  private bytesToAwait(bytes: Buffer): number {
+    if (bytes.length < PREFIX_BYTES) return PREFIX_BYTES;
+    const length = packetLength(bytes);
+    if (length <= STRANGER_BYTES) return length;
+    if (bytes.length < SENDER_END) return SENDER_END;
+    return this.taker.knows(senderOf(bytes)) ? length : -1;
   }
 }
