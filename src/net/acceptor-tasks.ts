@@ -23,6 +23,7 @@ export function acceptorTasks(acceptor: Acceptor): PeriodicTask[] {
     { name: 'start and end workers', everyMs: 100, run: () => acceptor.pool.tick() },
     { name: 'balance shards', everyMs: 1000, run: () => acceptor.balancer.tick() },
     { name: 'log long latch holds', everyMs: 100, run: () => latchHolds.tick() },
+    { name: 'beat for the cluster thread', everyMs: 100, run: () => acceptor.cluster?.beat() },
     { name: 'begin full synchronizations', everyMs: 100, run: () => fullSyncs.tick() },
     { name: 'count replicas', everyMs: 1000, run: (nowMs) => host.watch(replicaWatch.tick(nowMs)) },
     {

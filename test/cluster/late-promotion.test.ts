@@ -47,7 +47,7 @@ test('a replica without the data of its group reports an unlimited age', () => {
   const stream = new StreamLog(memory.replication, () => {});
   const watch = new LocalWatch(memory, settings, () => {});
   const inGroup = (groupId: string, ...ids: string[]) => ids.map((id) => ({ id, groupId }) as NodeRecord);
-  const hasData = () => watch.facts().masterSilenceMs < Infinity;
+  const hasData = () => watch.facts(0).masterSilenceMs < Infinity;
   stream.followMaster();
   stream.link.noteDown(Date.now());
   for (const master of ['a', 'b']) watch.noteMaster(master, inGroup('first', 'me', 'a', 'b'));

@@ -15,6 +15,7 @@ import type { SlotRange, TopologyTable } from '../../cluster/topology.ts';
 import { placeOf } from '../../data-set/data-directory.ts';
 import { claimFolder } from '../../data-set/folder-claim.ts';
 import { databaseWithKeys, slotsWithKeys } from '../../shard/held-slots.ts';
+import { ACCEPTOR } from '../../shard/shared-memory.ts';
 import { underAllLatchesSoon } from '../../threads/all-latches.ts';
 import { threadUrl } from '../../threads/module-url.ts';
 import type { Acceptor } from '../acceptor.ts';
@@ -100,6 +101,14 @@ export class ClusterMember {
       startup.fatal(`You can't have keys in a DB different than DB 0 when in Cluster mode: DB ${db} has some`);
     await this.send([{ name: 'adopt-slots', slots }]);
     this.started.resolve();
+  }
+
+  /** Shows the cluster thread that the acceptor's event loop runs (local-watch.ts). */
+  beat(): void {
+    const { heartbeats } = this.acceptor.access;
+    heartbeats.beat(ACCEPTOR, 0);
+    // only the number of beats counts: with the time of a rare beat, workers would not spin for the acceptor's latches
+    heartbeats.rest(ACCEPTOR);
   }
 
   // ---- commands

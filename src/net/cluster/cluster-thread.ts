@@ -102,7 +102,7 @@ export class ClusterThread implements SocketOwner {
     this.tickAtMs = Number.POSITIVE_INFINITY;
     this.settings.refresh();
     this.sockets.closeOverfull();
-    this.handle({ type: 'tick', facts: this.watch.facts() });
+    this.handle({ type: 'tick', facts: this.watch.facts(systemClock.steadyMs()) });
     // after the packets of this tick have left
     process.nextTick(() => this.publishFigures());
   }

@@ -2,7 +2,6 @@
 import { StallWatch } from '../../../native-free-shm/stall-watch.ts';
 import type { SettingsStore } from '../../admin/settings-store.ts';
 import type { LocalFacts, NodeRecord } from '../../cluster/bus/bus-types.ts';
-import { systemClock } from '../../env/clock.ts';
 import { LINK } from '../../replication/replication-memory.ts';
 import { StreamLog } from '../../replication/stream-log.ts';
 import { ShardAccess } from '../../shard/shard-access.ts';
@@ -12,6 +11,8 @@ import { replicationAddress } from './bus-settings.ts';
 
 /** A resting worker beats once a second, and may wait for a core. */
 const SHORTEST_STALL_MS = 2000;
+/** The acceptor sometimes waits for the disk, and open connections are served meanwhile. So it gets more time. */
+const SHORTEST_ACCEPTOR_STALL_MS = 5000;
 const NO_DATA = { offset: 0, masterSilenceMs: Number.POSITIVE_INFINITY };
 
 export class LocalWatch {
@@ -20,6 +21,7 @@ export class LocalWatch {
   private readonly settings: SettingsStore;
   private readonly stream: StreamLog;
   private readonly stalls: StallWatch;
+  private readonly acceptorStalls: StallWatch;
   private readonly warn: (text: string) => void;
   private isStuck = false;
   /** The group of its master when it began to follow; that master may have joined another one since. Null: this node is a master. */
@@ -32,6 +34,7 @@ export class LocalWatch {
     this.settings = settings;
     this.stream = new StreamLog(memory.replication, () => {});
     this.stalls = new StallWatch(latches, heartbeats, (thread) => owners.isRunning(thread - FIRST_WORKER));
+    this.acceptorStalls = new StallWatch([], heartbeats, (thread) => thread === ACCEPTOR);
     this.warn = warn;
   }
 
@@ -43,25 +46,34 @@ export class LocalWatch {
     this.group = next?.groupId ?? null;
   }
 
-  facts(): LocalFacts {
+  facts(steadyMs: number): LocalFacts {
     const bits = this.access.stateBits();
     const isLoading = (bits & LOADING_BITS) !== 0;
-    this.checkThreads(isLoading);
+    this.checkThreads(steadyMs, isLoading);
     // the final snapshot may take minutes, and a replica can serve meanwhile
     const isStuck = this.isStuck || (bits & STATE.shuttingDown) !== 0;
     if (this.group === null) return { isStuck, offset: this.stream.headNow(), masterSilenceMs: 0 };
     return { isStuck, ...(isLoading || !this.hasDataOfMaster() ? NO_DATA : this.replicaFacts()) };
   }
 
-  private checkThreads(isLoading: boolean): void {
-    const limitMs = Math.max(this.settings.number('cluster-node-timeout') / 2, SHORTEST_STALL_MS);
-    this.stalls.check(systemClock.steadyMs());
-    const isStuck = !isLoading && this.stalls.stalledFor(limitMs) !== 0;
-    if (isStuck && !this.isStuck)
-      this.warn(
-        `A thread has kept clients waiting for ${limitMs} ms. This node is silent on the cluster bus meanwhile.`,
-      );
-    this.isStuck = isStuck;
+  private checkThreads(steadyMs: number, isLoading: boolean): void {
+    this.stalls.check(steadyMs);
+    this.acceptorStalls.check(steadyMs);
+    const stall = this.describeStall(isLoading);
+    if (stall !== null && !this.isStuck) this.warn(`${stall}. This node is silent on the cluster bus meanwhile.`);
+    this.isStuck = stall !== null;
+  }
+
+  /** Null: no thread is stuck. */
+  private describeStall(isLoading: boolean): string | null {
+    const timeoutMs = this.settings.number('cluster-node-timeout');
+    const limitMs = Math.max(timeoutMs / 2, SHORTEST_STALL_MS);
+    if (!isLoading && this.stalls.stalledFor(limitMs) !== 0)
+      return `A thread has kept clients waiting for ${limitMs} ms`;
+    const acceptorMs = Math.max(timeoutMs, SHORTEST_ACCEPTOR_STALL_MS);
+    return this.acceptorStalls.stalledFor(acceptorMs) === 0
+      ? null
+      : `The main thread has stood still for ${acceptorMs} ms`;
   }
 
   private hasDataOfMaster(): boolean {
