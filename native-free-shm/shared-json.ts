@@ -12,13 +12,21 @@ const VERSION = 1;
 const LENGTH = 2;
 const TEXT_AT = 64;
 
+/** For a value that is stored in another form. */
+export interface JsonCodec<T, Stored = unknown> {
+  encode(value: T): Stored;
+  decode(stored: Stored): T;
+}
+
 export class SharedJson<T> {
   private readonly words: Int32Array;
   private readonly bytes: Buffer;
+  private readonly codec: JsonCodec<T> | undefined;
   private value: T | null = null;
   private parsedVersion = 0;
 
-  constructor(memory: SharedArrayBuffer) {
+  constructor(memory: SharedArrayBuffer, codec?: JsonCodec<T>) {
+    this.codec = codec;
     this.words = wordsOf(memory);
     this.bytes = bufferOf(memory);
   }
@@ -30,7 +38,7 @@ export class SharedJson<T> {
 
   /** False: the value is too long, and the old one stays. */
   write(value: T): boolean {
-    const text = Buffer.from(JSON.stringify(value));
+    const text = Buffer.from(JSON.stringify(this.codec ? this.codec.encode(value) : value));
     if (TEXT_AT + text.length > this.bytes.length) return false;
     underWordLock(this.words, LOCK, () => {
       text.copy(this.bytes, TEXT_AT);
@@ -51,6 +59,7 @@ export class SharedJson<T> {
       this.parsedVersion = this.version;
       return this.bytes.toString('utf8', TEXT_AT, TEXT_AT + this.words[LENGTH]);
     });
-    this.value = JSON.parse(text) as T;
+    const stored: unknown = JSON.parse(text);
+    this.value = this.codec ? this.codec.decode(stored) : (stored as T);
   }
 }

@@ -1,7 +1,9 @@
 /** The topology as one client sees it: the replies of CLUSTER SLOTS, SHARDS, NODES, LINKS and INFO. */
 import { SLOTS } from '../keyspace/slot.ts';
+import { slotsText } from '../keyspace/slot-text.ts';
 import type { ReplyWriter } from '../resp/reply-writer.ts';
 import { PACKET_TYPES } from './bus/packet.ts';
+import { countSlots } from './bus/slot-ranges.ts';
 import { type BusFigures, type Contact, NO_FIGURES } from './bus-status.ts';
 import type { ClusterNode, Topology } from './topology.ts';
 
@@ -128,7 +130,7 @@ export class TopologyView {
     return [
       ...[node.id, address, this.flagsOf(node).join(), node.master ?? '-', pingSent, pongReceived, node.epoch],
       isConnected ? 'connected' : 'disconnected',
-      ...node.slots.map(([first, last]) => (first === last ? first : `${first}-${last}`)),
+      ...(hasSlots(node) ? [slotsText(node.slots)] : []),
       ...(node === this.myself ? this.openSlots() : []),
     ].join(' ');
   }
@@ -199,7 +201,7 @@ function packetCounts(way: 'sent' | 'received', counts: readonly number[]): Reco
 }
 
 function slotCount(nodes: readonly ClusterNode[]): number {
-  return nodes.flatMap((node) => node.slots).reduce((sum, [first, last]) => sum + last - first + 1, 0);
+  return nodes.reduce((sum, node) => sum + countSlots(node.slots), 0);
 }
 
 /** The fields that are not '' or 0. */

@@ -1,6 +1,7 @@
 /** The topology table: the nodes, their addresses and their slots. One thread replaces it as a whole, so readers never see half a change. */
 import { sparseBytes } from '../../native-free-shm/shared-bytes.ts';
-import type { SharedJson } from '../../native-free-shm/shared-json.ts';
+import { SharedJson } from '../../native-free-shm/shared-json.ts';
+import { NodeListCodec } from '../keyspace/slot-text.ts';
 
 export type SlotRange = [first: number, last: number];
 
@@ -60,6 +61,10 @@ export type TopologyTable = SharedJson<Topology>;
 const TABLE_BYTES = 1 << 20;
 /** Enough for 16 384 nodes with the longest names. */
 const CLUSTER_TABLE_BYTES = 1 << 24;
+
+export function openTopology(memory: SharedArrayBuffer): TopologyTable {
+  return new SharedJson<Topology>(memory, new NodeListCodec());
+}
 
 export function createTopologyMemory(isCluster = false): SharedArrayBuffer {
   return sparseBytes(isCluster ? CLUSTER_TABLE_BYTES : TABLE_BYTES);

@@ -1,7 +1,6 @@
 /** `cluster-ports` on the acceptor: fills the topology table from the owners of the shards and the ports that tcp-listeners.ts has opened. */
-import { SharedJson } from '../../native-free-shm/shared-json.ts';
 import type { SettingsStore } from '../admin/settings-store.ts';
-import type { TopologyTable } from '../cluster/topology.ts';
+import { openTopology, type TopologyTable } from '../cluster/topology.ts';
 import { WorkerNodes } from '../cluster/worker-nodes.ts';
 import { randomHex } from '../env/random.ts';
 import type { ShardAccess } from '../shard/shard-access.ts';
@@ -24,7 +23,7 @@ export class ClusterPorts {
   constructor(settings: SettingsStore, access: ShardAccess, memory: SharedArrayBuffer) {
     this.settings = settings;
     this.owners = access.owners;
-    this.table = new SharedJson(memory);
+    this.table = openTopology(memory);
     this.nodes = new WorkerNodes(access.shardOfSlot, access.owners.ofShard, () => randomHex(20));
   }
 

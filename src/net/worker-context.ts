@@ -1,7 +1,6 @@
 /** What commands of a worker's clients see of their thread and of the process. */
 
 import { HalfSipHash } from '../../native-free-shm/half-siphash.ts';
-import { SharedJson } from '../../native-free-shm/shared-json.ts';
 import { AclLog } from '../acl/acl-log.ts';
 import { CommandStats } from '../admin/command-stats.ts';
 import { ErrorStats } from '../admin/error-stats.ts';
@@ -12,6 +11,7 @@ import { ShardLoads } from '../admin/shard-loads.ts';
 import { SlotLoads } from '../admin/slot-loads.ts';
 import { SlowLog } from '../admin/slow-log.ts';
 import { BusStatus } from '../cluster/bus-status.ts';
+import { openTopology } from '../cluster/topology.ts';
 import { HotKeys } from '../command-api/hot-keys.ts';
 import type { ServerContext } from '../command-api/session.ts';
 import { SizeLogs } from '../command-api/size-logs.ts';
@@ -60,7 +60,7 @@ export function workerContext(
     spaces: access.spaces,
     journals: durability.journals,
     replication: worker.replication,
-    topology: new SharedJson(start.topology),
+    topology: openTopology(start.topology),
     bus: start.bus && new BusStatus(start.bus),
     saves: new Float64Array(start.saves),
     scripting: worker.scripting,

@@ -11,6 +11,7 @@
 import { DOORBELL_WORDS, Doorbell } from '../../native-free-shm/doorbell.ts';
 import { SharedJson } from '../../native-free-shm/shared-json.ts';
 import { SLOTS } from '../keyspace/slot.ts';
+import { NodeListCodec } from '../keyspace/slot-text.ts';
 import { HiddenSlots } from './hidden-slots.ts';
 import { ShardOwners } from './shard-owners.ts';
 import { FIRST_WORKER, PROCESS, type SharedMemory, STATE_GENERATION } from './shared-memory.ts';
@@ -52,7 +53,7 @@ export class SlotTable {
 
   /** For any thread, also one without a number. */
   constructor(shared: Pick<SharedMemory, 'slotTable' | 'process' | 'owners'>) {
-    this.json = new SharedJson(shared.slotTable!.layout);
+    this.json = new SharedJson<SlotLayout>(shared.slotTable!.layout, new NodeListCodec());
     this.holds = new Int32Array(shared.slotTable!.holds);
     this.hidden = new HiddenSlots(shared.slotTable!.hidden);
     this.process = new Int32Array(shared.process);

@@ -10,6 +10,11 @@ const NO_OWNER = -1;
 const NO_MASTER = -2;
 const MYSELF = 0;
 
+/** For scattered slots, a call of `fill` for each range would be much slower. */
+function mark(table: Int16Array | Uint8Array, ranges: SlotNode['slots'], value: number): void {
+  for (const range of ranges) for (let slot = range[0]; slot <= range[1]; slot++) table[slot] = value;
+}
+
 /** A layout in the form for look-ups by slot. It never changes. */
 export class SlotOwners {
   readonly layout: SlotLayout;
@@ -24,8 +29,7 @@ export class SlotOwners {
     const { nodes, migrating, importing } = (this.layout = layout);
     const indexes = new Map(nodes.map(({ id }, index) => [id, index]));
     this.master = indexes.get(nodes[MYSELF]?.master ?? '') ?? NO_MASTER;
-    for (const [index, { slots }] of nodes.entries())
-      for (const [first, last] of slots) this.owners.fill(index, first, last + 1);
+    for (const [index, { slots }] of nodes.entries()) mark(this.owners, slots, index);
     for (const [slot, id] of migrating)
       if (this.isMine(slot) && indexes.has(id)) this.targets.set(slot, nodes[indexes.get(id)!]);
     this.imports = new Set(importing.map(([slot]) => slot));
@@ -53,8 +57,8 @@ export class SlotOwners {
     const { isUp, nodes } = this.layout;
     free.fill(FREE.nothing);
     if (!isUp) return;
-    for (const [first, last] of nodes[this.master]?.slots ?? []) free.fill(FREE.reads, first, last + 1);
-    for (const [first, last] of nodes[MYSELF].slots) free.fill(FREE.all, first, last + 1);
+    mark(free, nodes[this.master]?.slots ?? [], FREE.reads);
+    mark(free, nodes[MYSELF].slots, FREE.all);
     for (const slot of [...this.targets.keys(), ...this.imports]) free[slot] = FREE.nothing;
   }
 }

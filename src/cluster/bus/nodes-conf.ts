@@ -1,5 +1,6 @@
 /** The text of nodes.conf. It is written as Redis 7.2 writes it. `isTls` is the setting tls-cluster. */
 import { SLOTS } from '../../keyspace/slot.ts';
+import { slotsText } from '../../keyspace/slot-text.ts';
 import type { SlotRange } from '../topology.ts';
 import type { ClusterConfig, NodeRecord } from './bus-types.ts';
 import { FLAG, isNodeId, isPlainName } from './packet.ts';
@@ -38,7 +39,7 @@ function formatNode(node: NodeRecord, isTls: boolean): string {
   return [
     ...[node.id, address.join(), flagsText(node.flags), node.master ?? '-'],
     ...[node.pingSent, node.pongReceived, node.epoch, node.isConnected ? 'connected' : 'disconnected'],
-    ...node.slots.map(([first, last]) => (first === last ? first : `${first}-${last}`)),
+    ...(node.slots.length > 0 ? [slotsText(node.slots)] : []),
   ].join(' ');
 }
 

@@ -6,14 +6,14 @@
 
 import { dirname, resolve } from 'node:path';
 import { Worker } from 'node:worker_threads';
-import { SharedJson } from '../../../native-free-shm/shared-json.ts';
 import type { BusReply, BusView, ClusterConfig } from '../../cluster/bus/bus-types.ts';
 import { rangesOf, subtract } from '../../cluster/bus/slot-ranges.ts';
 import type { BusOrder } from '../../cluster/bus-orders.ts';
 import { busTopology } from '../../cluster/bus-topology.ts';
-import type { SlotRange, TopologyTable } from '../../cluster/topology.ts';
+import { openTopology, type SlotRange, type TopologyTable } from '../../cluster/topology.ts';
 import { placeOf } from '../../data-set/data-directory.ts';
 import { claimFolder } from '../../data-set/folder-claim.ts';
+import { NodeListCodec } from '../../keyspace/slot-text.ts';
 import { databaseWithKeys, slotsWithKeys } from '../../shard/held-slots.ts';
 import { ACCEPTOR } from '../../shard/shared-memory.ts';
 import { underAllLatchesSoon } from '../../threads/all-latches.ts';
@@ -42,6 +42,7 @@ export class ClusterMember {
   private readonly acceptor: Acceptor;
   private readonly topology: TopologyTable;
   private readonly thread: Worker;
+  private readonly views = new NodeListCodec<BusView>();
   private readonly opened = Promise.withResolvers<BusView>();
   private readonly started = Promise.withResolvers<void>();
   private readonly waiting = new Map<number, (reply: BusReply) => void>();
@@ -54,7 +55,7 @@ export class ClusterMember {
     this.acceptor = acceptor;
     this.effects = new ClusterEffects(acceptor);
     this.migrations = new SlotMigrations(acceptor);
-    this.topology = new SharedJson(memory.topology);
+    this.topology = openTopology(memory.topology);
     const conflict = clusterConflict(settings);
     if (conflict !== null) startup.fatal(conflict);
     const path = resolve(placeOf(settings).parent, settings.path('cluster-config-file'));
@@ -168,7 +169,7 @@ export class ClusterMember {
     const { effects } = this;
     switch (output.type) {
       case 'view':
-        this.publish(output.view);
+        this.publish(this.views.decode(output.view));
         if (output.held.length > 0) this.acceptor.access.slotTable!.releaseCommands(output.held);
         return;
       case 'follow':

@@ -2,6 +2,7 @@
 import type { BusCommand, BusOutput, BusView, ClusterConfig, LocalOutput } from '../../cluster/bus/bus-types.ts';
 import type { LinkOrder } from '../../cluster/bus-orders.ts';
 import type { SlotRange } from '../../cluster/topology.ts';
+import type { PackedNodes } from '../../keyspace/slot-text.ts';
 import type { ProcessMemory } from '../process-memory.ts';
 
 export interface ClusterThreadData {
@@ -22,7 +23,9 @@ export type ToClusterThread =
   { type: 'commands'; commands: NumberedCommand[] } | { type: 'paused'; pause: number; offset: number };
 
 /** Commands wait in the slots `held` until the acceptor has published the view and released them. */
-export type AcceptorTask = Exclude<LocalOutput, { type: 'view' }> | { type: 'view'; view: BusView; held: SlotRange[] };
+export type AcceptorTask =
+  | Exclude<LocalOutput, { type: 'view' }>
+  | { type: 'view'; view: PackedNodes; held: SlotRange[] };
 
 export type FromClusterThread =
   | AcceptorTask

@@ -11,6 +11,7 @@ import { type BusFigures, BusStatus } from '../../cluster/bus-status.ts';
 import type { SlotRange } from '../../cluster/topology.ts';
 import { systemClock } from '../../env/clock.ts';
 import { quickRandom32 } from '../../env/random.ts';
+import { packNodes } from '../../keyspace/slot-text.ts';
 import { BusMessages } from '../../pubsub/bus-messages.ts';
 import { busPort, busSettings, checkedAddress } from './bus-settings.ts';
 import { BusSockets, type SocketOwner } from './bus-sockets.ts';
@@ -155,7 +156,7 @@ export class ClusterThread implements SocketOwner {
         return this.log(output.level, output.text);
       case 'view':
         this.publishFigures();
-        return this.post({ ...output, held: this.holdChangedSlots(output.view) });
+        return this.post({ type: 'view', view: packNodes(output.view), held: this.holdChangedSlots(output.view) });
       case 'follow':
       case 'promote':
         this.watch.noteMaster(output.type === 'follow' ? output.node : null, viewOf(this.state).nodes);

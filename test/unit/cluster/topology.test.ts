@@ -1,6 +1,5 @@
 import { expect, test } from 'vitest';
-import { SharedJson } from '../../../native-free-shm/shared-json.ts';
-import { createTopologyMemory, type Topology } from '../../../src/cluster/topology.ts';
+import { createTopologyMemory, openTopology } from '../../../src/cluster/topology.ts';
 import { TopologyView } from '../../../src/cluster/topology-view.ts';
 import { WorkerNodes } from '../../../src/cluster/worker-nodes.ts';
 import { createSlotMap } from '../../../src/keyspace/slot.ts';
@@ -43,10 +42,10 @@ test('the largest topology fits, and a reader sees each change', () => {
   const owners = Array.from({ length: 256 }, (_, shard) => shard % 60);
   const nodes = workerNodes(new Uint8Array(createSlotMap(256)), owners);
   const memory = createTopologyMemory();
-  const reader = new SharedJson<Topology>(memory);
+  const reader = openTopology(memory);
   expect(reader.read()).toBeNull();
   for (const name of ['\x01'.repeat(255), 'short']) {
-    expect(new SharedJson(memory).write(nodes.update(owners, addresses(60, name), 60))).toBe(true);
+    expect(openTopology(memory).write(nodes.update(owners, addresses(60, name), 60))).toBe(true);
     expect(reader.read()!.nodes[59].hostname).toBe(name);
   }
 });
