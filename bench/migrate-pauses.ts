@@ -6,7 +6,7 @@ import { ServerGroup } from '../test/server/server-process.ts';
 import { pauseFor } from '../test/server/wait-until.ts';
 
 const [elements = '1000000', ...named] = process.argv.slice(2);
-const kinds = named.length > 0 ? (named as Kind[]) : KINDS.filter((kind) => kind !== 'timedHash');
+const kinds = named.length > 0 ? (named as Kind[]) : KINDS;
 
 async function longestMs(client: RespClient, goesOn: () => boolean): Promise<string> {
   let longest = 0;
@@ -24,6 +24,8 @@ for (const command of [SKEIN, STOCK]) {
   const [source, target] = [await servers.start(start), await servers.start(start)];
   const [mover, ...readers] = await Promise.all([source, source, target].map((server) => server.connect()));
   for (const kind of kinds) {
+    // Redis 7.0 has no deadlines of fields
+    if (command === STOCK && kind === 'timedHash') continue;
     await mover.must(...fill(kind, kind, Number(elements)));
     const digest = String(await mover.must('DEBUG', 'DIGEST-VALUE', kind));
     let tookMs = 0;

@@ -20,6 +20,8 @@ export const GROUP_BY_TIME = 11;
 export const GROUP_NACKED = 12;
 /** Number of the last XNACK. */
 const GROUP_NACKS_F64 = 7;
+/** In place of a consumer, while the group is read from RDB. No consumer has this handle. */
+const UNASSIGNED = -1;
 
 export class StreamPending {
   readonly tree: OrderedTree;
@@ -191,6 +193,37 @@ export class StreamPending {
       freed++;
     } while (freed < budget && this.tree.next());
     return freed;
+  }
+
+  // ---- RDB lists the entries of a group first, and their consumers later
+
+  /** Adds an entry that is not pending yet. The group must not be used until `assign` or `assignNacked` has taken it. */
+  addUnassigned(group: number, id: StreamId, deliveredMs: number, times: number): void {
+    const entry = this.insert(group, id, id.treeKey());
+    this.entries.setConsumer(entry, UNASSIGNED);
+    this.entries.write(entry, deliveredMs, times);
+  }
+
+  /** 0: there is none with this id. */
+  findUnassigned(group: number, id: StreamId): number {
+    const entry = this.find(this.treeOf(group), id);
+    return entry !== 0 && this.entries.consumerOf(entry) === UNASSIGNED ? entry : 0;
+  }
+
+  /** `own`: the tree of `consumer`. */
+  assign(entry: number, own: number, consumer: number): void {
+    const { probe } = this.order;
+    this.entries.loadId(entry, probe);
+    this.own.insert(own, probe.treeKey(), entry);
+    this.arena.willChange(entry);
+    this.entries.setConsumer(entry, consumer);
+  }
+
+  /** As `addNacked`. */
+  assignNacked(group: number, entry: number): void {
+    this.byTime.take(this.byTimeOf(group), entry);
+    this.arena.willChange(entry);
+    this.writeNacked(group, entry, this.entries.times(entry));
   }
 
   // ---- the order of time

@@ -21,12 +21,6 @@ const ID_BYTES = 16;
 /** Makes room in the shard, or throws. */
 type Room = (bytes: number) => void;
 
-/** When a pending entry was last delivered, and how often. */
-interface Delivery {
-  deliveredMs: number;
-  times: number;
-}
-
 /** Calls `made` with the root of the new stream before it reads: the caller frees it if reading fails. Yields after each part. */
 export function* readRdbStream(
   ks: Keyspace,
@@ -50,6 +44,8 @@ class StreamRead {
   private readonly id = new StreamId();
   private readonly entries = new NodeEntries();
   private readonly words = new Int32Array(4);
+  /** Pending entries of the group that no consumer has named yet. */
+  private unassigned = 0;
 
   constructor(ks: Keyspace, root: number, rdbType: number, from: RdbReader, room: Room) {
     this.ks = ks;
@@ -111,14 +107,12 @@ class StreamRead {
     this.id.load(this.words, 0);
   }
 
-  /** Reads an id of 16 bytes; returns them as text, a key for `pending`. */
-  private rawId(): string {
+  /** Reads an id of 16 bytes. */
+  private rawId(): void {
     const { from } = this;
     from.need(ID_BYTES);
     this.takeId(from.buf, from.pos);
-    const text = from.buf.toString('latin1', from.pos, from.pos + ID_BYTES);
     from.pos += ID_BYTES;
-    return text;
   }
 
   /** Reads the name of a group or consumer, and makes room for it. */
@@ -143,44 +137,42 @@ class StreamRead {
     const isOld = this.rdbType === RDB_TYPE.streamListpacks;
     const read = isOld ? entriesUpTo(streams, root, this.id) : BigInt.asIntN(64, from.bigLength());
     const group = groups.createGroup(table, name, 0, name.length, this.id, read);
-    const pending = new Map<string, Delivery>();
-    for (let left = from.length(); left > 0; left--) {
-      const id = this.rawId();
-      if (pending.has(id)) throw new DamagedRdbError('duplicate pending entry');
+    const { pending } = groups;
+    this.unassigned = from.length();
+    for (let left = this.unassigned; left > 0; left--) {
+      this.rawId();
+      if (pending.find(pending.treeOf(group), this.id) !== 0) throw new DamagedRdbError('duplicate pending entry');
+      this.room(0);
       // both may exceed the range of stream-pending.ts, which limits them
-      pending.set(id, { deliveredMs: Math.max(from.millis(), 0), times: Number(from.bigLength()) });
+      pending.addUnassigned(group, this.id, Math.max(from.millis(), 0), Number(from.bigLength()));
       yield;
     }
-    for (let left = from.length(); left > 0; left--) yield* this.consumer(group, pending);
-    if (this.rdbType >= RDB_TYPE.streamListpacks5) this.nacked(group, pending);
-    if (pending.size > 0) throw new DamagedRdbError('a pending entry has no consumer');
+    for (let left = from.length(); left > 0; left--) yield* this.consumer(group);
+    if (this.rdbType >= RDB_TYPE.streamListpacks5) yield* this.nacked(group);
+    if (this.unassigned > 0) throw new DamagedRdbError('a pending entry has no consumer');
   }
 
   /** Reads the ids of pending entries that XNACK has taken from their consumers. */
-  private nacked(group: number, pending: Map<string, Delivery>): void {
-    const { from, room } = this;
-    const { groups } = this.ks.values.streams;
-    const count = from.length();
+  private *nacked(group: number): Generator<void> {
+    const { pending } = this.ks.values.streams.groups;
+    const count = this.from.length();
     if (count === 0) return;
-    room(groups.pending.byTimeBytes(group, Math.min(count, pending.size)));
-    groups.pending.openByTime(group);
-    for (let left = count; left > 0; left--) {
-      const { times } = this.take(pending);
-      room(0);
-      groups.pending.addNacked(group, this.id, times);
-    }
+    this.room(pending.byTimeBytes(group, 0));
+    pending.openByTime(group);
+    for (let left = count; left > 0; left--) yield pending.assignNacked(group, this.take(group));
   }
 
-  /** Reads an id, and takes its entry out of `pending`. */
-  private take(pending: Map<string, Delivery>): Delivery {
-    const key = this.rawId();
-    const entry = pending.get(key);
-    if (entry === undefined) throw new DamagedRdbError('an entry of a consumer is not pending in its group');
-    pending.delete(key);
+  /** Reads an id, and makes room to assign its pending entry. Returns that. */
+  private take(group: number): number {
+    this.rawId();
+    const entry = this.ks.values.streams.groups.pending.findUnassigned(group, this.id);
+    if (entry === 0) throw new DamagedRdbError('an entry of a consumer is not pending in its group');
+    this.unassigned--;
+    this.room(0);
     return entry;
   }
 
-  private *consumer(group: number, pending: Map<string, Delivery>): Generator<void> {
+  private *consumer(group: number): Generator<void> {
     const { from, ks } = this;
     const { groups } = ks.values.streams;
     const name = this.name();
@@ -189,12 +181,8 @@ class StreamRead {
     const consumer = groups.createConsumer(group, name, 0, name.length, seenMs);
     // Redis before 7.2 did not write the active time
     groups.setActiveMs(consumer, this.rdbType >= RDB_TYPE.streamListpacks3 ? from.millis() : seenMs);
-    for (let left = from.length(); left > 0; left--) {
-      const { deliveredMs, times } = this.take(pending);
-      this.room(0);
-      groups.deliver(group, 0, consumer, this.id, deliveredMs, times);
-      yield;
-    }
+    for (let left = from.length(); left > 0; left--)
+      yield groups.pending.assign(this.take(group), groups.ownOf(consumer), consumer);
   }
 
   private producers(): void {

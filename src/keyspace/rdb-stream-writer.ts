@@ -65,6 +65,8 @@ export class RdbStreamWriter {
   private readonly id = Buffer.alloc(ID_BYTES);
   private root = 0;
   private form: number = RDB_TYPE.streamListpacks2;
+  /** Null: there are nodes to write. */
+  private rest: Generator<void> | null = null;
 
   constructor(blocks: BlockView, out: RdbWriter) {
     this.blocks = blocks;
@@ -91,19 +93,20 @@ export class RdbStreamWriter {
   begin(root: number, form: number): void {
     this.root = root;
     this.form = form;
+    this.rest = null;
     this.blocks.open(root);
     this.tree.start(this.word(STREAM_NODES));
     this.out.length(this.tree.count);
   }
 
-  /** Writes nodes, and after the last one everything else; true while there are more nodes. */
+  /** Writes nodes, and after the last one everything else; true while there is more. */
   step(budget: number): boolean {
     const { blocks, out, tree } = this;
-    for (; budget > 0; budget -= ELEMENTS_PER_NODE) {
+    for (; budget > 0 && this.rest === null; budget -= ELEMENTS_PER_NODE) {
       const node = tree.next();
       if (node === 0) {
-        this.rest();
-        return false;
+        this.rest = this.afterNodes();
+        break;
       }
       blocks.open(node);
       this.loadId(0);
@@ -111,6 +114,7 @@ export class RdbStreamWriter {
       const start = blocks.byte + NODE_LEAD_BYTES;
       out.string(blocks.buf, start, start + blocks.view.getUint32(start, true));
     }
+    for (; budget > 0; budget--) if (this.rest!.next().done) return false;
     return true;
   }
 
@@ -136,7 +140,8 @@ export class RdbStreamWriter {
     this.out.bigLength(((BigInt(this.word(index + 1)) & 0xffffffffn) << 32n) | BigInt(this.word(index) >>> 0));
   }
 
-  private rest(): void {
+  /** Yields after each pending entry, consumer and producer. The latch may be released then, so no block stays open. */
+  private *afterNodes(): Generator<void> {
     const { blocks, out, groups } = this;
     blocks.open(this.root);
     out.length(blocks.view.getFloat64(blocks.byte + STREAM_LENGTH_F64 * 8, true));
@@ -146,8 +151,8 @@ export class RdbStreamWriter {
     this.number64(STREAM_ENTRIES_ADDED);
     groups.start(this.word(STREAM_GROUPS));
     out.length(groups.count);
-    for (let group = groups.next(); group !== 0; group = groups.next()) this.group(group);
-    if (this.form === RDB_TYPE.streamListpacks5) this.producers();
+    for (let group = groups.next(); group !== 0; group = groups.next()) yield* this.group(group);
+    if (this.form === RDB_TYPE.streamListpacks5) yield* this.producers();
   }
 
   private name(at: number): void {
@@ -156,7 +161,7 @@ export class RdbStreamWriter {
     this.out.string(blocks.buf, start, start + (this.word(1) & NAME_BYTES_MASK));
   }
 
-  private group(group: number): void {
+  private *group(group: number): Generator<void> {
     const { blocks, out, consumers } = this;
     blocks.open(group);
     this.name(GROUP_NAME_AT);
@@ -166,7 +171,7 @@ export class RdbStreamWriter {
     const table = this.word(GROUP_CONSUMERS);
     const byTime = this.word(GROUP_BY_TIME);
     const nacked = this.word(GROUP_NACKED);
-    this.pending(pending, true);
+    yield* this.pending(pending, true);
     // older forms have no pending entry without a consumer
     const keeper = nacked > 0 && this.form === RDB_TYPE.streamListpacks2 ? this.unusedName(table) : null;
     consumers.start(table);
@@ -174,7 +179,7 @@ export class RdbStreamWriter {
     if (keeper !== null) {
       out.stringText(keeper);
       out.millis(0);
-      this.nacked(byTime, nacked);
+      yield* this.nacked(byTime, nacked);
     }
     for (let consumer = consumers.next(); consumer !== 0; consumer = consumers.next()) {
       blocks.open(consumer);
@@ -182,9 +187,10 @@ export class RdbStreamWriter {
       out.millis(blocks.view.getFloat64(blocks.byte + CONSUMER_SEEN_F64 * 8, true));
       if (this.form !== RDB_TYPE.streamListpacks2)
         out.millis(blocks.view.getFloat64(blocks.byte + CONSUMER_ACTIVE_F64 * 8, true));
-      this.pending(this.word(CONSUMER_OWN), false);
+      yield* this.pending(this.word(CONSUMER_OWN), false);
+      yield;
     }
-    if (this.form === RDB_TYPE.streamListpacks5) this.nacked(byTime, nacked);
+    if (this.form === RDB_TYPE.streamListpacks5) yield* this.nacked(byTime, nacked);
   }
 
   /** A name that no consumer in the table has. */
@@ -203,7 +209,7 @@ export class RdbStreamWriter {
   }
 
   /** Writes the ids of nacked entries: the first `count` in the order of time. */
-  private nacked(byTime: number, count: number): void {
+  private *nacked(byTime: number, count: number): Generator<void> {
     const { blocks, out, tree } = this;
     out.length(count);
     tree.start(byTime);
@@ -211,10 +217,11 @@ export class RdbStreamWriter {
       blocks.open(tree.next());
       this.loadId(0);
       out.raw(this.id, 0, ID_BYTES);
+      yield;
     }
   }
 
-  private producers(): void {
+  private *producers(): Generator<void> {
     const { blocks, out } = this;
     blocks.open(this.root);
     const root = this.word(STREAM_PRODUCERS);
@@ -229,7 +236,10 @@ export class RdbStreamWriter {
     let producer = this.word(FIRST_PRODUCER);
     this.consumers.start(this.word(PRODUCERS_TABLE));
     out.length(this.consumers.count);
-    while (producer !== 0) producer = this.producer(producer);
+    while (producer !== 0) {
+      producer = this.producer(producer);
+      yield;
+    }
     for (const total of totals) out.length(total);
   }
 
@@ -252,7 +262,7 @@ export class RdbStreamWriter {
   }
 
   /** Writes the ids of pending entries; `whole`: with time and number of deliveries. */
-  private pending(root: number, whole: boolean): void {
+  private *pending(root: number, whole: boolean): Generator<void> {
     const { blocks, out, tree } = this;
     tree.start(root);
     out.length(tree.count);
@@ -260,13 +270,19 @@ export class RdbStreamWriter {
       blocks.open(entry);
       this.loadId(0);
       out.raw(this.id, 0, ID_BYTES);
-      if (!whole) continue;
-      const highs = this.word(PENDING_HIGHS);
-      const isNacked = this.word(PENDING_CONSUMER) === 0;
-      out.millis(isNacked ? 0 : (highs & 0xffff) * TWO_32 + (this.word(PENDING_MS_LOW) >>> 0));
-      const times = (highs >>> 16) * TWO_32 + (this.word(PENDING_TIMES_LOW) >>> 0);
-      if (times === MAX_TIMES) out.bigLength(MAX_I64);
-      else out.length(times);
+      if (whole) this.delivery();
+      yield;
     }
+  }
+
+  /** Of the open pending entry. */
+  private delivery(): void {
+    const { out } = this;
+    const highs = this.word(PENDING_HIGHS);
+    const isNacked = this.word(PENDING_CONSUMER) === 0;
+    out.millis(isNacked ? 0 : (highs & 0xffff) * TWO_32 + (this.word(PENDING_MS_LOW) >>> 0));
+    const times = (highs >>> 16) * TWO_32 + (this.word(PENDING_TIMES_LOW) >>> 0);
+    if (times === MAX_TIMES) out.bigLength(MAX_I64);
+    else out.length(times);
   }
 }

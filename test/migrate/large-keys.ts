@@ -14,7 +14,8 @@ const SCRIPTS = {
   timedHash: loop(`'HSET', k, i, redis.sha1hex(i)`, `redis.call('HPEXPIREAT', k, '${FAR_MS}', 'FIELDS', 2, 7, 900)`),
   stream: loop(
     `'XADD', k, i, 'f', redis.sha1hex(i)`,
-    `redis.call('XGROUP', 'CREATE', k, 'g', 0) redis.call('XREADGROUP', 'GROUP', 'g', 'c', 'COUNT', 1000, 'STREAMS', k, '>')`,
+    `redis.call('XGROUP', 'CREATE', k, 'g', 0)
+    while redis.call('XREADGROUP', 'GROUP', 'g', 'c', 'COUNT', 1000, 'STREAMS', k, '>') do end`,
   ),
 };
 

@@ -1,7 +1,10 @@
-/** RESTORE builds a large value in steps. */
+/** MIGRATE reads a large value in steps, and RESTORE builds it in steps. */
 import { expect, test } from 'vitest';
+import { LiveView } from '../../native-free-shm/block-view.ts';
 import { RdbWriter } from '../../src/datatypes/rdb-writer.ts';
 import { RDB_VERSION } from '../../src/keyspace/rdb-types.ts';
+import { RdbValueWriter } from '../../src/keyspace/rdb-value-writer.ts';
+import { findKey } from '../../src/net/migrate/key-dump.ts';
 import { WorkerRig } from '../unit/dispatch/worker-rig.ts';
 import { fill, KINDS } from './large-keys.ts';
 
@@ -49,4 +52,19 @@ test.each(KINDS)('other commands run while a %s is built, and a failure leaves n
   run('DEL', 'copy');
   for (const patience of [steps >> 1, steps - 1]) expect(restore('copy', payload, patience).reply).toBeUndefined();
   expect(liveBytes()).toBe(before);
+});
+
+// key-dump.ts cuts a string by itself
+test.each(KINDS.filter((kind) => kind !== 'string'))('no step writes a large part of a %s', (kind) => {
+  const [worker] = new WorkerRig({ workers: 1, shards: 1, arenaBytes: 2 ** 27 }).workers;
+  const [ks] = worker.access.spaces;
+  worker.send(worker.connect(), ...fill(kind, 'k', 4000));
+  const out = new RdbWriter();
+  const writer = new RdbValueWriter(new LiveView(ks.arena), out);
+  writer.entry(findKey(ks, 0, Buffer.from('k')));
+  writer.begin();
+  for (let hasMore = true; hasMore; out.clear()) {
+    hasMore = writer.step(16);
+    expect(out.pos).toBeLessThan(16 * 1024);
+  }
 });

@@ -121,3 +121,32 @@ it('entries behind an id that XSETID has set back stand in their order, and can 
     expect(call(server, 'XTRIM', key, 'MINID', '11-0')).toBe(4);
   }
 });
+
+it.each([
+  ['OK', [2, 1], [[1], [2]]],
+  ['Bad data format', [1, 1], [[1], [1]]],
+  ['Bad data format', [1, 2], [[1], [1]]],
+  ['Bad data format', [1, 2], [[1]]],
+  ['Bad data format', [1], [[2]]],
+])('each pending entry needs exactly one consumer: %s for %j and %j', (reply, pending, consumers) => {
+  const out = new RdbWriter();
+  const writeId = (ms: number) => out.text(String.fromCharCode(ms).padStart(8, '\0').padEnd(16, '\0'));
+  out.byte(RDB_TYPE.streamListpacks);
+  for (const number of [0, 0, 2, 0, 1]) out.length(number); // nodes, entries, last id, groups
+  out.stringText('g');
+  for (const number of [2, 0, pending.length]) out.length(number);
+  for (const ms of pending) {
+    writeId(ms);
+    out.millis(0);
+    out.length(1);
+  }
+  out.length(consumers.length);
+  for (const [i, own] of consumers.entries()) {
+    out.stringText(`c${i}`);
+    out.millis(0);
+    out.length(own.length);
+    own.forEach(writeId);
+  }
+  out.sealPayload(0, VERSION_OF_REDIS_5);
+  expect(new InProcess().run('RESTORE', 's', 0, Buffer.from(out.buf.subarray(0, out.pos)))).toContain(reply);
+});
