@@ -6,12 +6,14 @@
  * Invariant 2: the end of a pause only lets commands run, so it needs no latch.
  */
 import type { Host, Timer } from '../env/host.ts';
+import { pause } from '../env/pauses.ts';
 import type { ShardAccess } from '../shard/shard-access.ts';
-import { PAUSE_BITS, STATE } from '../shard/shared-memory.ts';
+import { INTEREST, PAUSE_BITS, SHARD, STATE } from '../shard/shared-memory.ts';
 import { underAllLatchesSoon } from '../threads/all-latches.ts';
 
 /** Timers cannot wait longer. */
 const MAX_TIMER_MS = 2 ** 31 - 1;
+const POLL_MS = 1;
 
 export class ClientPause {
   private readonly access: ShardAccess;
@@ -35,8 +37,19 @@ export class ClientPause {
     return this.queue;
   }
 
-  /** Pauses writes until `release`. */
-  hold(holder: object): Promise<void> {
+  /** A MIGRATE is under way. It deletes its keys also while writes are held (rule "a move ends before its master"). */
+  get isMovingKeys(): boolean {
+    return this.access.headers.some(({ i32 }) => (Atomics.load(i32, SHARD.interest) & INTEREST.locks) !== 0);
+  }
+
+  /** Pauses writes until `release`. Resolves when the last MIGRATE has ended, too. */
+  async hold(holder: object): Promise<void> {
+    await this.holdNewWrites(holder);
+    while (this.holders.has(holder) && this.isMovingKeys) await pause(POLL_MS);
+  }
+
+  /** As `hold`, for a holder with a deadline, which asks `isMovingKeys` itself. */
+  holdNewWrites(holder: object): Promise<void> {
     this.holders.add(holder);
     this.queue = this.queue.then(() =>
       underAllLatchesSoon(this.access, () => {

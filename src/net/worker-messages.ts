@@ -73,7 +73,10 @@ export function workerHandlers(worker: WorkerThread): MessageHandlers<ToWorker> 
       control.send({ kind: 'quiet' });
     },
     follow: ({ hasNewMaster }) => {
-      if (hasNewMaster) worker.blocked.endWrites();
+      if (hasNewMaster) {
+        worker.blocked.endWrites();
+        worker.keyMoves.noteNewMaster();
+      }
       worker.masterLink?.follow();
     },
     'apply-from': ({ port }) => {

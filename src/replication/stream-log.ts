@@ -134,7 +134,7 @@ export class StreamLog extends ChainAppender {
   }
 
   /** During a failover and a shutdown the head must stand still, so that a replica can have all of the stream. */
-  private get isEnding(): boolean {
+  get isEnding(): boolean {
     return this.failover !== FAILOVER.none || this.shutdownMs !== 0;
   }
 

@@ -144,3 +144,22 @@ test('the keys of a lost slot leave the node, its replica and its journal', asyn
   expect(await counts(source)).toEqual([0, 1000]);
   await source.must('DEBUG', 'CHECK');
 });
+
+// last, because the source becomes a replica
+test('CLUSTER FAILOVER waits for a MIGRATE, so only the target has the key', async () => {
+  // after a failover of their owner, Redis takes slots that it imports for unassigned
+  for (let slot = 1; slot <= lastSlot; slot++) await stock.must('CLUSTER', 'SETSLOT', slot, 'STABLE');
+  await cluster.settled();
+  await cluster.inSync(replica, source);
+  const { line, slot, moved } = await beginMove(skein, LONG_MS);
+  const tookOver = cluster.failOver(replica);
+  await cluster.until('the pause', async () => {
+    const { role, master_failover_state: state } = await source.info('replication');
+    return role !== 'master' || state !== 'no-failover';
+  });
+  line.release();
+  expect(await moved).toBe('OK');
+  await tookOver;
+  for (const node of [source, replica]) expect(await node.must('CLUSTER', 'COUNTKEYSINSLOT', slot)).toBe(0);
+  expect(await skein.must('CLUSTER', 'COUNTKEYSINSLOT', slot)).toBe(1);
+});

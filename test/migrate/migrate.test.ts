@@ -282,3 +282,44 @@ test('the deletion reaches watches, replicas and the journal', async () => {
   here = await source.connect();
   expect(await here.must('KEYS', '*')).toEqual(['stays']);
 });
+
+/** Returns when `replica` has the data of `master`. */
+async function follow(replica: RespClient, master: ServerProcess): Promise<void> {
+  await replica.must('REPLICAOF', HOST, master.port);
+  await waitUntil('the sync', async () => String(await replica.must('INFO')).includes('master_link_status:up'));
+}
+
+test('FAILOVER waits for it, so the next master does not keep the key', async () => {
+  await follow(atStock, source);
+  await waitUntil('the replica', async () => String(await here.must('INFO')).includes('state=online'));
+  const { line, moved } = await beginMove();
+  await here.must('FAILOVER');
+  line.release();
+  const reply = await moved;
+  await waitUntil('the failover', async () => String(await here.must('INFO')).includes('master_link_status:up'));
+  await here.must('REPLICAOF', 'NO', 'ONE');
+  expect([reply, await atStock.must('EXISTS', 'k'), await there.must('EXISTS', 'k')]).toEqual(['OK', 0, 1]);
+});
+
+test('it does not delete what another master has written meanwhile', async () => {
+  const { line, moved } = await beginMove();
+  await atStock.must('SET', 'k', 'new');
+  await follow(here, stock);
+  await here.must('REPLICAOF', 'NO', 'ONE');
+  line.release();
+  expect(errorOf(await moved)).toMatch(/^READONLY/);
+  expect(await here.must('GET', 'k')).toBe('new');
+});
+
+test('a shutdown waits for it, so the key does not return with the restart', async () => {
+  const { line, moved } = await beginMove();
+  moved.catch(() => {});
+  await here.must('CONFIG', 'SET', 'shutdown-timeout', LONG_MS / 1000);
+  source.signal('SIGTERM');
+  await waitUntil('the shutdown', () => source.log().includes('User requested shutdown'));
+  line.release();
+  await source.exit();
+  source = servers.add(await source.restart());
+  here = await source.connect();
+  expect([await here.must('EXISTS', 'k'), await there.must('EXISTS', 'k')]).toEqual([0, 1]);
+});

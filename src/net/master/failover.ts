@@ -42,13 +42,15 @@ export class Failover {
     this.endMs = order.timeoutMs === 0 ? Number.POSITIVE_INFINITY : host.clock.steadyMs() + order.timeoutMs;
     log.line('notice', 'FAILOVER requested: writes are paused until a replica has all changes');
     stream.failover = FAILOVER.waiting;
-    await clientPause.hold(this);
+    await clientPause.holdNewWrites(this);
     this.look(order);
   }
 
   private look(order: FailoverOrder): void {
-    const { host, stream } = this.parts;
+    const { host, stream, clientPause } = this.parts;
     if (this.order !== order) return;
+    // before the offset, which must include the deletions
+    const { isMovingKeys } = clientPause;
     // each time, because a PUBLISH that began before the pause needs no latch
     const offset = stream.askForAll();
     const replicas = stream.replicas.all();
@@ -56,7 +58,7 @@ export class Failover {
       replicas.some((replica) => replica.client === client && replica.acked >= offset),
     );
     const isLate = host.clock.steadyMs() >= this.endMs;
-    if (complete !== undefined) host.watch(this.handOver(complete.address, 'is synced'));
+    if (complete !== undefined && !isMovingKeys) host.watch(this.handOver(complete.address, 'is synced'));
     else if (isLate && order.force) host.watch(this.handOver(order.candidates[0].address, 'time out exceeded'));
     else if (isLate) this.end('no replica had all changes in time');
     else host.after(POLL_MS, () => this.look(order));

@@ -1,4 +1,4 @@
-/** Before a master ends, it pauses writes and gives its replicas shutdown-timeout to get all changes. On the acceptor. */
+/** Before a master ends, it pauses writes and waits up to shutdown-timeout until MIGRATE has ended and replicas have all changes. On the acceptor. */
 import type { Log } from '../../admin/log.ts';
 import type { SettingsStore } from '../../admin/settings-store.ts';
 import type { Host } from '../../env/host.ts';
@@ -28,12 +28,14 @@ export class ShutdownWait {
   /** False: the shutdown was aborted. Writes stay paused until `release`. */
   async wait(): Promise<boolean> {
     const { host, settings, stream, clientPause } = this.parts;
-    if (stream.follows || this.online().length === 0) return true;
+    if (stream.follows || (this.online().length === 0 && !clientPause.isMovingKeys)) return true;
     this.state = 'waiting';
     stream.shutdownMs = host.clock.wallMs() + settings.number('shutdown-timeout') * 1000;
-    await clientPause.hold(this);
+    const mayWait = () => this.state === 'waiting' && host.clock.wallMs() < stream.shutdownMs;
+    await clientPause.holdNewWrites(this);
+    while (mayWait() && clientPause.isMovingKeys) await pause(POLL_MS);
     const offset = stream.headNow();
-    while (this.state === 'waiting' && this.lagging(offset).length > 0 && host.clock.wallMs() < stream.shutdownMs) {
+    while (mayWait() && this.lagging(offset).length > 0) {
       stream.askForAll();
       await pause(POLL_MS);
     }

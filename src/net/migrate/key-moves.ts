@@ -26,6 +26,7 @@ export class KeyMoves implements KeyMover {
   private readonly links: LinkCache;
   /** The last move of each client that has one. Those of one EXEC run in their order. */
   private readonly last = new Map<Session, Promise<void>>();
+  private readonly transfers = new Set<KeyTransfer>();
 
   constructor(worker: WorkerThread) {
     this.worker = worker;
@@ -34,6 +35,11 @@ export class KeyMoves implements KeyMover {
 
   get isIdle(): boolean {
     return this.last.size === 0;
+  }
+
+  /** Its changes pass the locks. So the moves under way must keep their keys, also if this server is promoted again. */
+  noteNewMaster(): void {
+    for (const transfer of this.transfers) transfer.hasNewMaster = true;
   }
 
   begin(ctx: CommandContext, command: Command, order: KeyMoveOrder): boolean {
@@ -47,6 +53,7 @@ export class KeyMoves implements KeyMover {
     session.park();
     session.isMovingKeys = !isInExec;
     const transfer = new KeyTransfer(worker, this.links, order, ctx.db);
+    this.transfers.add(transfer);
     const work: Promise<void> = (last.get(session) ?? Promise.resolve()).then(async () => {
       await this.run({ session, command, transfer, locks, isInExec, isAnswered: false });
       if (last.get(session) === work) last.delete(session);
@@ -73,6 +80,7 @@ export class KeyMoves implements KeyMover {
   private async run(move: Move): Promise<void> {
     const { shardSteps, parts, access } = this.worker;
     const error = await move.transfer.run((early) => this.answer(move, early));
+    this.transfers.delete(move.transfer);
     for (const [shard, locks] of move.locks) {
       while (locks.length > 0) {
         await shardSteps.read(shard, () => {

@@ -24,6 +24,7 @@ const ioError = (phase: TargetError['phase']): string =>
 export class KeyTransfer {
   /** Shards in which keys were deleted. */
   readonly changedShards = new Set<number>();
+  hasNewMaster = false;
   private readonly worker: WorkerThread;
   private readonly links: LinkCache;
   private readonly order: KeyMoveOrder;
@@ -48,6 +49,11 @@ export class KeyTransfer {
 
   private get isReplica(): boolean {
     return (this.worker.access.stateBits() & STATE.replica) !== 0;
+  }
+
+  /** The role changes before this worker hears of the new master. */
+  private get isDemoted(): boolean {
+    return this.hasNewMaster || (this.isReplica && !this.wasReplica);
   }
 
   /** This node owns the slot of the keys, and sends clients to the target for keys that it lacks. */
@@ -143,7 +149,7 @@ export class KeyTransfer {
 
   /** Under the latch. Once CLUSTER MIGRATESLOTS holds a slot, a deletion here may not reach the next owner. */
   private refuseDeletion(key: Buffer): string | null {
-    if (this.isReplica && !this.wasReplica) return DEMOTED;
+    if (this.isDemoted) return DEMOTED;
     const { slots } = this.worker.server;
     if (slots === null) return null;
     slots.sync();
@@ -152,9 +158,11 @@ export class KeyTransfer {
   }
 
   private async delete(taken: Buffer[]): Promise<void> {
-    const { executor, shardSteps } = this.worker;
+    const { executor, shardSteps, server } = this.worker;
+    // rule "a move ends before its master"
+    const waitBits = () => (server.replication.isEnding ? STATE.snapshotFull : WAIT_BITS);
     for (const [shard, keys] of Map.groupBy(taken, (key) => executor.ctx.shardOfKey(key, 0, key.length))) {
-      await shardSteps.delete(shard, { db: this.db, event: GENERIC_EVENT.del, waitBits: WAIT_BITS }, (ks) => {
+      await shardSteps.delete(shard, { db: this.db, event: GENERIC_EVENT.del, waitBits }, (ks) => {
         const refusal = this.refuseDeletion(keys[0]);
         if (refusal !== null) {
           this.error ??= refusal;

@@ -15,7 +15,7 @@ export interface Deletion {
   db: number;
   event: KeyEvent | null;
   /** It waits while one of these bits of STATE is set. */
-  waitBits: number;
+  waitBits(): number;
 }
 
 export class ShardSteps {
@@ -71,7 +71,7 @@ export class ShardSteps {
       const nowMs = this.worker.readClock();
       const count = await this.read(shard, (ks) => {
         const isSettling = (access.headers[shard].i32[SHARD.interest] & INTEREST.settling) !== 0;
-        const isPaused = (access.stateBits() & (waitBits | STATE.loading | STATE.shuttingDown)) !== 0;
+        const isPaused = (access.stateBits() & (waitBits() | STATE.loading | STATE.shuttingDown)) !== 0;
         if (isSettling || isPaused || executor.ctx.records.isBehind(shard, nowMs)) return null;
         const entries = choose(ks);
         if (entries.length > 0) this.deleteEntries(ks, db, entries, event);

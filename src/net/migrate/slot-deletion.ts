@@ -6,7 +6,7 @@ import type { WorkerThread } from '../worker-thread.ts';
 import { type Deletion, KEYS_PER_STEP } from './shard-steps.ts';
 
 /** As in Redis, a pause does not stop it. The next changes of the cluster wait for it, and one of them may end the pause. */
-const DELETION: Deletion = { db: 0, event: null, waitBits: STATE.snapshotFull };
+const DELETION: Deletion = { db: 0, event: null, waitBits: () => STATE.snapshotFull };
 
 /** `goesOn` is asked under the latch before each step; false leaves the rest of that slot. Returns the number of deleted keys. */
 export async function deleteSlotKeys(
