@@ -4,7 +4,7 @@ import type { BusState } from './bus-state.ts';
 import { type KnownNode, type Link, NEVER } from './known-node.ts';
 import { ping } from './link-upkeep.ts';
 import { assignSlots, followSuccessor, makeMaster, makeReplica, setOwnEpoch } from './node-roles.ts';
-import { headerOf, send } from './outgoing-packets.ts';
+import { broadcast, headerOf, send } from './outgoing-packets.ts';
 import type { Header } from './packet.ts';
 import { intersect, sameSlots, subtract, union } from './slot-ranges.ts';
 
@@ -20,7 +20,10 @@ export function learnClaim(state: BusState, sender: KnownNode, header: Header, l
     resolveCollision(state, sender, header.epoch);
   } else acceptReplica(state, sender, header, state.find(header.master) ?? null);
   if (header.epoch >= sender.head.epoch && sameSlots(header.slots, sender.head.slots)) return;
-  for (const owner of newerOwners(state, header)) if (owner !== sender) sendUpdate(state, link, owner);
+  const owners = new Set(newerOwners(state, header));
+  // A replica that has missed the first slots of its master names no slot, and would never replace it.
+  if (sender.head.epoch > header.epoch && sender.head.claimed.length > 0) owners.add(sender.head);
+  for (const owner of owners) if (owner !== sender) sendUpdate(state, link, owner);
 }
 
 function goesBack(sender: KnownNode, header: Header): boolean {
@@ -78,7 +81,11 @@ function acceptClaim(state: BusState, claimant: KnownNode, epoch: number, slots:
   for (const owner of state.voters()) if (owner.epoch >= epoch) won = subtract(won, owner.claimed);
   const lost = intersect(won, state.myself.head.slots);
   assignSlots(state, won, claimant);
-  if (lost.length > 0) onGroupLoss(state, lost, claimant, wasInMyGroup || sameSlots(lost, slots));
+  if (lost.length === 0) return;
+  // This node will delete the keys. The claimant may die before all have heard it, and its replicas must inherit the slots.
+  if (state.myself.isMaster && !wasInMyGroup)
+    broadcast(state, { type: 'update', header: headerOf(state), node: claimant.id, epoch, slots });
+  onGroupLoss(state, lost, claimant, wasInMyGroup || sameSlots(lost, slots));
 }
 
 function onGroupLoss(state: BusState, lost: SlotRange[], winner: KnownNode, isFailover: boolean): void {

@@ -186,7 +186,7 @@ describe('slots', () => {
 
   test('a new epoch of the source does not bring back a slot that it gave away', () => {
     const { cluster, time, network, a, b, c } = formed(0);
-    network.drops = (_, from, to) => from === b && to === c;
+    network.drops = (packet, from, to) => to === c && (from === b || packet.type === 'update');
     cluster.run(b, { name: 'setslot-importing', slot: 7, node: a.id });
     cluster.run(b, { name: 'setslot-node', slot: 7, node: b.id, hasKeys: true });
     cluster.until('the source has heard', () => !hasSlot(a.slots, 7));
@@ -200,6 +200,38 @@ describe('slots', () => {
     network.heal();
     cluster.settle();
     expect(hasSlot(b.slots, 7)).toBe(true);
+  });
+
+  test('the replica of a dead target inherits a claim that only the source has heard, also if it cannot hear the source', () => {
+    const cluster = new BusCluster(1);
+    const { time, network } = cluster;
+    // three of five masters elect without the source
+    const [b, a, , , , successor] = cluster.form(5, 1);
+    const [[slot]] = a.slots;
+    time.pass(1000);
+    network.drops = (_, from, to) => (from === b && to !== a) || (from === a && to === successor);
+    cluster.run(b, { name: 'take-slots', slots: [[slot, slot]], node: a.id, epoch: 0 });
+    cluster.until('the source has heard', () => !hasSlot(a.slots, slot));
+    b.crash();
+    cluster.until('a failover', () => successor.slots.length > 0);
+    expect(hasSlot(successor.slots, slot)).toBe(true);
+  });
+
+  test('the replica of a dead target inherits its first slots, although it was away during the claim', () => {
+    const { cluster, time, network, a } = formed(0);
+    const [target, successor] = [cluster.addNode(), cluster.addNode()];
+    for (const node of [target, successor]) cluster.meet(node, a);
+    cluster.settle();
+    cluster.run(successor, { name: 'replicate', node: target.id, hasKeys: false });
+    cluster.settle();
+    time.pass(1000);
+    network.drops = (_, __, to) => to === successor;
+    cluster.run(target, { name: 'take-slots', slots: [[7, 7]], node: a.id, epoch: 0 });
+    time.pass(200);
+    target.crash();
+    time.pass(200);
+    network.heal();
+    cluster.until('a failover', () => hasSlot(successor.slots, 7));
   });
 
   test.each([true, false])('a master without slots becomes a replica if migration is allowed: %s', (allows) => {
