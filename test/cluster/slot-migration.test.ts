@@ -1,6 +1,6 @@
 /** CLUSTER MIGRATESLOTS between two Skeins, with a fault at each step. The tests run in order on one cluster, each with slots of its own. */
 import { readFileSync, writeFileSync } from 'node:fs';
-import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
+import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { formatNodesConf, parseNodesConf } from '../../src/cluster/bus/nodes-conf.ts';
 import { subtract, union } from '../../src/cluster/bus/slot-ranges.ts';
 import { ReplyError } from '../server/reply-reader.ts';
@@ -9,7 +9,17 @@ import { SKEIN, STOCK } from '../server/server-command.ts';
 import { ServerGroup } from '../server/server-process.ts';
 import type { ClusterNode } from './cluster-node.ts';
 import { tagOfSlot } from './routing-client.ts';
-import { fillSlot, type HeldStep, migrate, migrationsOf, reach, StepProxy, untilKeys } from './slot-moves.ts';
+import {
+  announce,
+  begin,
+  fillSlot,
+  type HeldStep,
+  migrate,
+  migrationsOf,
+  reach,
+  StepProxy,
+  untilKeys,
+} from './slot-moves.ts';
 import { TestCluster } from './test-cluster.ts';
 
 const servers = new ServerGroup();
@@ -24,12 +34,6 @@ let stock: ClusterNode;
 let proxyPort = 0;
 let lastSlot = 100;
 
-async function announce(port: number): Promise<void> {
-  await target.must('CONFIG', 'SET', 'cluster-announce-port', port);
-  const isKnown = async () => (await source.lineOf(target))!.address.includes(`:${port}@`);
-  await cluster.until('the source knows the port of the target', isKnown);
-}
-
 beforeAll(async () => {
   // the target waits for the node timeout at most, and the tests choose when that is over
   const options = { 'cluster-node-timeout': LONG_TIMEOUT_MS, 'cluster-require-full-coverage': 'no' };
@@ -37,7 +41,7 @@ beforeAll(async () => {
   cluster = await TestCluster.start(servers, { masters: [SKEIN, SKEIN, STOCK], options, skeinOptions });
   [source, target, stock] = cluster.nodes;
   proxyPort = await proxy.listen(target.port);
-  await announce(proxyPort);
+  await announce(cluster, target, proxyPort);
 });
 afterEach(() => cluster.settled());
 afterAll(async () => {
@@ -66,16 +70,6 @@ async function expectOwner(owner: ClusterNode, slot: number, keys: string[]): Pr
     await untilKeys(cluster, node, slot, node === owner ? keys.length : 0);
     expect(await node.must('CLUSTER', 'NODES')).not.toContain('[');
   }
-}
-
-/** Sends a command on a new connection. Returns when the node has taken it. */
-async function begin(node: ClusterNode, ...command: Command) {
-  const client = await node.server.connect();
-  const id = Number(await client.must('CLIENT', 'ID'));
-  const reply = client.call(...command).finally(() => client.close());
-  const isTaken = async () => !String(await node.must('CLIENT', 'LIST', 'ID', id)).includes('cmd=client|id');
-  await cluster.until('the command has arrived', isTaken);
-  return { reply };
 }
 
 describe('without faults', () => {
@@ -134,7 +128,7 @@ describe('without faults', () => {
       'XPENDING @x g',
     ];
     const before = await run(source, tag, ...reads);
-    const blocked = await begin(source, 'BLPOP', `${tag}none`, 0);
+    const blocked = await begin(cluster, source, 'BLPOP', `${tag}none`, 0);
     held.pass();
     expect(await reach(cluster, source)).toBe('success');
     expect(await run(target, tag, ...reads, 'DBSIZE')).toEqual([...before, keys.length]);
@@ -170,12 +164,12 @@ describe('without faults', () => {
 
   test('reads wait on the source during the switch, and on the target until the source has agreed', async () => {
     const { slot, keys, held } = await moveUpTo('TAKE');
-    const read = await begin(source, 'GET', keys[0]);
+    const read = await begin(cluster, source, 'GET', keys[0]);
     expect(await source.must('GET', `${tagOfSlot(0)}stays`)).toBe('v');
     const end = proxy.hold('END');
     held.pass();
     expect(await read.reply).toMatchObject({ message: expect.stringMatching(/^MOVED/) });
-    const write = await begin(target, 'DEL', keys.pop()!);
+    const write = await begin(cluster, target, 'DEL', keys.pop()!);
     expect(await target.must('CLUSTER', 'COUNTKEYSINSLOT', slot)).toBe(101);
     (await end).pass();
     expect(await write.reply).toBe(1);
@@ -282,7 +276,7 @@ describe('the source keeps its slots', () => {
     await target.restart();
     expect(await reach(cluster, source)).toMatch(/^failed/);
     await expectOwner(source, slot, keys);
-    await announce(proxyPort);
+    await announce(cluster, target, proxyPort);
   });
 });
 
@@ -307,7 +301,7 @@ describe('the target gets the slots', () => {
     await source.restart();
     await cluster.settled();
     const asked = await question;
-    const write = await begin(source, 'SET', keys[0], 'lost');
+    const write = await begin(cluster, source, 'SET', keys[0], 'lost');
     held.pass();
     expect(await write.reply).toMatchObject({ message: expect.stringMatching(/^MOVED/) });
     asked.pass();
@@ -319,7 +313,7 @@ describe('the target gets the slots', () => {
     await Promise.all([source.kill(), target.kill()]);
     await Promise.all([source.restart(), target.restart()]);
     await expectOwner(target, slot, keys);
-    await announce(proxyPort);
+    await announce(cluster, target, proxyPort);
   });
 });
 
@@ -353,7 +347,7 @@ describe('with a short node timeout', () => {
       return !hasFailed && !timeouts.flat().includes('1000');
     });
     await expectOwner(source, slot, keys);
-    await announce(proxyPort);
+    await announce(cluster, target, proxyPort);
   });
 });
 
@@ -366,22 +360,75 @@ function saveClaim(slot: number, epoch: number): void {
   writeFileSync(path, formatNodesConf(config, false), 'latin1');
 }
 
-test('a promoted replica has the keys of a finished import, and removes those of an unfinished one', async () => {
-  const [replica] = await cluster.startNodes([SKEIN]);
-  await cluster.meet();
-  await replica.must('CLUSTER', 'REPLICATE', target.id);
-  await cluster.until('the replica is online', async () => (await target.must('WAIT', 1, 100)) === 1);
-  const finished = await moveUpTo('TAKE');
-  expect(await replica.must('CLUSTER', 'COUNTKEYSINSLOT', finished.slot)).toBe(101);
-  finished.held.pass();
-  expect(await reach(cluster, source)).toBe('success');
-  const { slot, keys, held } = await moveUpTo('SYNC');
-  await untilKeys(cluster, replica, slot, 101);
-  await cluster.settled();
-  await cluster.failOver(replica);
-  held.pass();
-  expect(await reach(cluster, source)).toMatch(/^failed/);
-  await untilKeys(cluster, replica, slot, 0);
-  expect(await replica.must('MGET', ...finished.keys)).toEqual(finished.keys);
-  await expectOwner(source, slot, keys);
+describe('with a replica of the target', () => {
+  let replica: ClusterNode;
+
+  async function addReplica(node: ClusterNode, master: ClusterNode): Promise<void> {
+    await node.must('CLUSTER', 'REPLICATE', master.id);
+    await cluster.until('the replica is online', async () => (await master.must('WAIT', 1, 100)) === 1);
+  }
+
+  beforeAll(async () => {
+    [replica] = await cluster.startNodes([SKEIN]);
+    await cluster.meet();
+    await addReplica(replica, target);
+  });
+
+  test('the target claims nothing while it hands over to its replica', async () => {
+    const { slot, keys, held } = await moveUpTo('TAKE');
+    // the replica stays behind, so the failover stays open
+    await replica.must('CLIENT', 'PAUSE', LONG_TIMEOUT_MS, 'WRITE');
+    await target.must('SET', TARGET_TAG, 'v');
+    await replica.must('CLUSTER', 'FAILOVER');
+    const isPaused = async () => (await target.info('replication'))['master_failover_state'] !== 'no-failover';
+    await cluster.until('the target holds its writes', isPaused);
+    held.pass();
+    expect(await reach(cluster, source)).toMatch(/^failed .*A failover or a shutdown/);
+    await replica.must('CLIENT', 'UNPAUSE');
+    await cluster.failOver(replica);
+    await cluster.inSync(target, replica);
+    await cluster.failOver(target);
+    await cluster.until('the replica is online', async () => (await target.must('WAIT', 1, 100)) === 1);
+    await expectOwner(source, slot, keys);
+  });
+
+  test('a promoted replica has the keys of a finished import, and removes those of an unfinished one', async () => {
+    const finished = await moveUpTo('TAKE');
+    expect(await replica.must('CLUSTER', 'COUNTKEYSINSLOT', finished.slot)).toBe(101);
+    finished.held.pass();
+    expect(await reach(cluster, source)).toBe('success');
+    const { slot, keys, held } = await moveUpTo('SYNC');
+    await untilKeys(cluster, replica, slot, 101);
+    await cluster.settled();
+    await cluster.failOver(replica);
+    held.pass();
+    expect(await reach(cluster, source)).toMatch(/^failed/);
+    await untilKeys(cluster, replica, slot, 0);
+    expect(await replica.must('MGET', ...finished.keys)).toEqual(finished.keys);
+    await expectOwner(source, slot, keys);
+  });
+
+  test('a new master dies with its first slot, and its replica has missed the claim', async () => {
+    const [master, successor] = await cluster.startNodes([SKEIN, SKEIN]);
+    await cluster.meet();
+    const masterProxy = new StepProxy();
+    onTestFinished(() => masterProxy.close());
+    await announce(cluster, master, await masterProxy.listen(master.port));
+    await addReplica(successor, master);
+    const slot = ++lastSlot;
+    const keys = await fillSlot(source, slot);
+    const take = masterProxy.hold('TAKE');
+    await migrate(source, master, slot);
+    const held = await take;
+    await untilKeys(cluster, successor, slot, 101);
+    await successor.kill();
+    held.pass();
+    expect(await reach(cluster, source)).toBe('success');
+    await master.kill();
+    await successor.restart();
+    await cluster.settled();
+    await cluster.failOver(successor, 'FORCE');
+    await untilKeys(cluster, successor, slot, keys.length);
+    expect(await successor.must('MGET', ...keys)).toEqual(keys);
+  });
 });

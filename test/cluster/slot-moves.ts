@@ -4,6 +4,7 @@ import net from 'node:net';
 import { Args } from '../../src/resp/args.ts';
 import { RequestReader } from '../../src/resp/request-reader.ts';
 import type { Reply } from '../server/reply-reader.ts';
+import type { Command } from '../server/resp-client.ts';
 import { type ClusterNode, HOST } from './cluster-node.ts';
 import { tagOfSlot } from './routing-client.ts';
 import type { TestCluster } from './test-cluster.ts';
@@ -44,6 +45,25 @@ export function untilKeys(cluster: TestCluster, node: ClusterNode, slot: number,
   return cluster.until(`${node.port} has ${count} keys in slot ${slot}`, fits);
 }
 
+/** Sends a command on a new connection. Returns when the node has taken it. */
+export async function begin(cluster: TestCluster, node: ClusterNode, ...command: Command) {
+  const client = await node.server.connect();
+  const id = Number(await client.must('CLIENT', 'ID'));
+  const reply = client.call(...command).finally(() => client.close());
+  const isTaken = async () => !String(await node.must('CLIENT', 'LIST', 'ID', id)).includes('cmd=client|id');
+  await cluster.until('the command has arrived', isTaken);
+  return { reply };
+}
+
+/** Returns when the Skeins know it. Redis takes seconds, and is never a source. */
+export async function announce(cluster: TestCluster, node: ClusterNode, port: number): Promise<void> {
+  await node.must('CONFIG', 'SET', 'cluster-announce-port', port);
+  for (const other of cluster.running.filter(({ kind }) => kind === 'skein')) {
+    const isKnown = async () => (await other.lineOf(node))!.address.includes(`:${port}@`);
+    await cluster.until(`${other.port} knows the new port`, isKnown);
+  }
+}
+
 /** A connection that stands before a step. */
 export interface HeldStep {
   /** The step goes on to the target. */
@@ -58,13 +78,20 @@ export interface HeldStep {
 
 /** Stands between the sources and a target, which announces its port. */
 export class StepProxy {
+  /** Connections that have begun since `partition`. */
+  lostConnections = 0;
   private readonly server = net.createServer();
+  private isPartitioned = false;
   private readonly sockets: net.Socket[] = [];
   private trap: { step: string; spring(held: HeldStep): void } | null = null;
 
   /** Returns its port. */
   async listen(targetPort: number): Promise<number> {
-    this.server.on('connection', (source) => this.join(source, net.connect(targetPort, HOST)));
+    this.server.on('connection', (source) => {
+      if (!this.isPartitioned) return this.join(source, net.connect(targetPort, HOST));
+      this.sockets.push(source.on('error', () => {}));
+      this.lostConnections++;
+    });
     await once(this.server.listen(0, HOST), 'listening');
     return (this.server.address() as net.AddressInfo).port;
   }
@@ -72,6 +99,17 @@ export class StepProxy {
   /** Holds the next step of CLUSTER IMPORTSLOTS with this name. */
   hold(step: string): Promise<HeldStep> {
     return new Promise((spring) => (this.trap = { step, spring }));
+  }
+
+  /** All connections fall silent for ever, and so do new ones until `heal`. No node learns that the other has closed its end. */
+  partition(): void {
+    this.isPartitioned = true;
+    this.lostConnections = 0;
+    for (const socket of this.sockets) socket.pause().removeAllListeners('close');
+  }
+
+  heal(): void {
+    this.isPartitioned = false;
   }
 
   private join(source: net.Socket, target: net.Socket): void {

@@ -158,12 +158,12 @@ export class TestCluster {
   }
 
   /** CLUSTER FAILOVER. A node gives it up after five seconds, which a busy machine can need. */
-  async failOver(replica: ClusterNode): Promise<void> {
+  async failOver(replica: ClusterNode, ...options: string[]): Promise<void> {
     let askedAt = -Infinity;
     await this.until(`${replica.port} takes over`, async () => {
       if (performance.now() - askedAt > MANUAL_FAILOVER_MS) {
         askedAt = performance.now();
-        await replica.call('CLUSTER', 'FAILOVER');
+        await replica.call('CLUSTER', 'FAILOVER', ...options);
       }
       return replica.isMaster();
     });

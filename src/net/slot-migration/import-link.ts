@@ -9,15 +9,18 @@ import { MigrationError } from './migration-job.ts';
 const DATA_BYTES = 256 * 1024;
 const DATA_AT_ONCE = 3;
 export const WINDOW_BYTES = DATA_AT_ONCE * DATA_BYTES;
+/** While commands are held, the target must answer within the node timeout, or this time if it is longer. */
+const LEAST_PATIENCE_MS = 5000;
 
 export class ImportLink {
+  private readonly acceptor: Acceptor;
   private readonly link: TargetLink;
   private readonly plan: MigrationPlan;
   /** Null: there is no password, or it has been sent. */
   private login: Words | null = null;
 
   constructor(acceptor: Acceptor, plan: MigrationPlan, target: NodeRecord) {
-    const { settings } = acceptor;
+    const { settings } = (this.acceptor = acceptor);
     const port = settings.flag('tls-cluster') ? target.tlsPort : target.port;
     this.link = new TargetLink(acceptor, target.ip, port, settings.number('repl-timeout') * 1000);
     this.plan = plan;
@@ -25,8 +28,10 @@ export class ImportLink {
     if (password !== '') this.login = user === '' ? ['AUTH', password] : ['AUTH', user, password];
   }
 
-  limitWaiting(ms: number): void {
-    this.link.timeoutMs = Math.min(this.link.timeoutMs, ms);
+  /** For the switch, in which clients wait for each step. */
+  limitWaiting(): void {
+    const patienceMs = Math.max(this.acceptor.settings.number('cluster-node-timeout'), LEAST_PATIENCE_MS);
+    this.link.timeoutMs = Math.min(this.link.timeoutMs, patienceMs);
   }
 
   /** BEGIN and OUTCOME name the whole plan. Returns the reply. */

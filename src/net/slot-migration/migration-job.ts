@@ -4,6 +4,8 @@ import { intersect, normalize, subtract } from '../../cluster/bus/slot-ranges.ts
 import type { MigrationPlan } from '../../cluster/migration-messages.ts';
 import type { SlotRange } from '../../cluster/topology.ts';
 import { pause } from '../../env/pauses.ts';
+import { FAILOVER } from '../../replication/replication-memory.ts';
+import { STATE } from '../../shard/shared-memory.ts';
 import type { Acceptor } from '../acceptor.ts';
 
 /** Ends a migration. Any other error ends the server. */
@@ -88,6 +90,13 @@ export abstract class MigrationJob {
 
   protected throwIfStopped(): void {
     if (this.problem !== null) throw new MigrationError(this.problem);
+  }
+
+  /** A switch gives this node a new epoch, or may. That would beat a replica that is being elected, and undo its writes. */
+  protected throwIfLeaving(): void {
+    const { stream, access } = this.acceptor;
+    if (stream.failover !== FAILOVER.none || (access.stateBits() & STATE.shuttingDown) !== 0)
+      throw new MigrationError('A failover or a shutdown of this node has begun');
   }
 
   protected get view(): BusView {

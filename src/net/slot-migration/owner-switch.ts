@@ -74,6 +74,7 @@ export class OwnerSwitch {
     const target = nodeOf(this.view, this.plan.target);
     if (target === undefined) return null;
     const link = (this.link ??= new ImportLink(this.acceptor, this.plan, target));
+    link.limitWaiting();
     try {
       return await step(link);
     } catch (error) {

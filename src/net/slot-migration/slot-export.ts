@@ -4,14 +4,13 @@ import { FLAG } from '../../cluster/bus/packet.ts';
 import type { MigrationPlan } from '../../cluster/migration-messages.ts';
 import type { SlotRange } from '../../cluster/topology.ts';
 import { nextIteration, pause } from '../../env/pauses.ts';
-import { FAILOVER } from '../../replication/replication-memory.ts';
-import { INTEREST, NOTIFY, PROCESS, SHARD, STATE } from '../../shard/shared-memory.ts';
+import { INTEREST, NOTIFY, PROCESS, SHARD } from '../../shard/shared-memory.ts';
 import { underAllLatchesSoon } from '../../threads/all-latches.ts';
 import type { Acceptor } from '../acceptor.ts';
 import { newConnectionLimits, OUTPUT_CLASS, readConnectionLimits } from '../connection-limits.ts';
 import { ImportLink, WINDOW_BYTES } from './import-link.ts';
 import { askWorker, formatNote, type SwitchNote } from './import-marks.ts';
-import { type JobReport, MigrationError, MigrationJob, nodeOf, ownsAll, POLL_MS } from './migration-job.ts';
+import { type JobReport, MigrationJob, nodeOf, ownsAll, POLL_MS } from './migration-job.ts';
 import { OwnerSwitch } from './owner-switch.ts';
 import { SlotChanges } from './slot-changes.ts';
 import { SlotSnapshot } from './slot-snapshot.ts';
@@ -21,8 +20,6 @@ const EPOCH_MARGIN = 100;
 const KEEP_ALIVE_MS = 250;
 /** Commands are held once a round of changes takes less than this, times the number of rounds. So a distant target gets its turn, too. */
 const ROUND_MS = 10;
-/** While commands are held, the target must answer within the node timeout, or this time if it is longer. */
-const LEAST_PATIENCE_MS = 5000;
 
 export class SlotExport extends MigrationJob {
   private readonly link: ImportLink;
@@ -173,17 +170,16 @@ export class SlotExport extends MigrationJob {
   }
 
   private async handOver(note: SwitchNote): Promise<void> {
-    const { access, settings, stream } = this.acceptor;
+    const { access } = this.acceptor;
     const ownerSwitch = new OwnerSwitch(this.acceptor, note, this.link);
     this.enter('failover-paused');
-    this.link.limitWaiting(Math.max(settings.number('cluster-node-timeout'), LEAST_PATIENCE_MS));
+    this.link.limitWaiting();
     access.slotTable!.holdCommands(this.slots);
     try {
       await this.awaitLastCommand();
       await this.sendChanges();
       this.throwIfStopped();
-      if (stream.failover !== FAILOVER.none || (access.stateBits() & STATE.shuttingDown) !== 0)
-        throw new MigrationError('A failover or a shutdown of this node has begun');
+      this.throwIfLeaving();
       this.endChanges();
       this.enter('failover-granted');
       await ownerSwitch.decide();

@@ -1,5 +1,6 @@
 /** The target of a migration: takes the steps of CLUSTER IMPORTSLOTS one after the other, and removes the keys if it does not get the slots. */
 import { FLAG } from '../../cluster/bus/packet.ts';
+import { BusStatus } from '../../cluster/bus-status.ts';
 import type { ImportClient, ImportStep, MigrationPlan } from '../../cluster/migration-messages.ts';
 import type { Acceptor } from '../acceptor.ts';
 import { ImportFrames } from './import-frames.ts';
@@ -16,6 +17,8 @@ export class SlotImport extends MigrationJob {
   private openSteps = 0;
   /** Since the last step. Counted, not measured: while this process stands still, the source is not silent. */
   private silentMs = 0;
+  /** Unix ms when the claim was announced. */
+  private claimedMs = 0;
   private isConfirmed = false;
   private wake: () => void = () => {};
 
@@ -60,8 +63,20 @@ export class SlotImport extends MigrationJob {
     if (this.silentMs > settings.number('repl-timeout') * 1000) this.stop('The source is silent (repl-timeout)');
     if (this.problem !== null || this.isConfirmed) return true;
     if (this.state !== 'failover-granted' || this.openSteps > 0) return false;
-    // a source that is silent for so long has died. It serves nothing before it has asked (resumed-switch.ts)
-    return !ownsAny(this.view.nodes[0], this.slots) || this.silentMs > settings.number('cluster-node-timeout');
+    if (!ownsAny(this.view.nodes[0], this.slots)) return true;
+    const timeoutMs = settings.number('cluster-node-timeout');
+    // A silent source may have died. It serves nothing before it has asked (resumed-switch.ts). But this node may also be cut off, and
+    // not know it yet. Then nobody has heard the claim, and the source will outbid it.
+    return this.silentMs > timeoutMs && this.hasMajoritySince(this.claimedMs + timeoutMs / 2);
+  }
+
+  /** Have most masters answered a ping after this time? */
+  private hasMajoritySince(unixMs: number): boolean {
+    const { contacts } = new BusStatus(this.acceptor.memory.bus!).figures;
+    const [myself] = this.view.nodes;
+    const voters = this.view.nodes.filter(({ slots }) => slots.length > 0);
+    const heard = voters.filter((node) => node === myself || (contacts[node.id]?.pongReceived ?? 0) > unixMs);
+    return 2 * heard.length > voters.length;
   }
 
   // ---- steps
@@ -125,9 +140,11 @@ export class SlotImport extends MigrationJob {
     // FLUSHALL may have come since SYNC
     await this.apply(new Uint8Array());
     this.throwIfStopped();
+    this.throwIfLeaving();
     this.enter('failover-granted');
     access.slotTable!.holdCommands(slots);
     const reply = await cluster!.command({ name: 'take-slots', slots, node: plan.source, epoch, mostEpoch });
+    this.claimedMs = this.acceptor.host.clock.wallMs();
     if ('error' in reply) this.problem = reply.error.replace(/^ERR /, '');
     this.throwIfStopped();
   }
