@@ -187,6 +187,40 @@ describe('without faults', () => {
   });
 });
 
+describe('bad input to IMPORTSLOTS ends the import, and nothing else', () => {
+  let imports = 0;
+
+  async function expectRefusal(slot: number, step: string, ...words: Command): Promise<string> {
+    const name = String(++imports).padStart(40, '0');
+    await target.must('CLUSTER', 'IMPORTSLOTS', 'BEGIN', name, source.id, target.id, slot, slot);
+    const reply = await target.call('CLUSTER', 'IMPORTSLOTS', step, name, ...words);
+    expect(reply).toBeInstanceOf(ReplyError);
+    await target.must('CLUSTER', 'IMPORTSLOTS', 'OUTCOME', name, source.id, target.id, slot, slot);
+    await untilKeys(cluster, target, slot, 0);
+    return (reply as ReplyError).message;
+  }
+
+  test.each([
+    ['*1\r\n+OK\r\n', 'Protocol error'],
+    ['*0\r\n', 'unknown'],
+    ['FLUSHALL\r\n', 'unknown'],
+    ['SET @a\r\n', 'unknown'],
+    ['EVAL "return 1" 1 @a\r\n', 'unknown'],
+    ['RENAME @a other\r\n', 'other slots'],
+    ['RESTORE @a 0 garbage\r\n', 'restore has failed'],
+    ['SET @a v\r\nMIGRATE 127.0.0.1 1 @a 0 1\r\n', 'migrate has failed'],
+    ['*3\r\n$3\r\nSET\r\n$1\r\na\r\n$2000000000\r\n', 'larger than 1 GiB'],
+  ])('DATA %j', async (bytes, error) => {
+    const slot = ++lastSlot;
+    expect(await expectRefusal(slot, 'DATA', bytes.replaceAll('@', tagOfSlot(slot)))).toContain(error);
+  });
+
+  test('an epoch that leaves no room for later ones', async () => {
+    const most = Number.MAX_SAFE_INTEGER;
+    expect(await expectRefusal(++lastSlot, 'TAKE', most - 1, most)).toContain('out of range');
+  });
+});
+
 describe('the source keeps its slots', () => {
   test('if the target is Redis', async () => {
     await migrate(source, stock, 0);

@@ -15,6 +15,8 @@ import { inCluster } from './cluster-topology.ts';
 type Parser = (args: Args, session: Session) => MigrationRequest | string;
 
 const ID_LENGTH = 40;
+/** As for SET-CONFIG-EPOCH: a double must have room for all later epochs. */
+const MOST_EPOCH = 2 ** 52;
 const BAD_SLOT = 'ERR Invalid or out of range slot';
 
 const numberAt = (args: Args, at: number): number => parseLong(args.buf, args.starts[at], args.ends[at]);
@@ -86,7 +88,7 @@ const parseImport: Parser = (args, { id, record }) => {
   if ((type === 'sync' || type === 'end') && args.count === 4) return { type, name };
   if (type !== 'take' || args.count !== 6) return ERR.SYNTAX;
   const [epoch, mostEpoch] = [numberAt(args, 4), numberAt(args, 5)];
-  return epoch >= 0 && Number.isSafeInteger(mostEpoch) ? { type, name, epoch, mostEpoch } : ERR.NOT_INTEGER;
+  return epoch >= 0 && mostEpoch <= MOST_EPOCH ? { type, name, epoch, mostEpoch } : ERR.NOT_INTEGER;
 };
 
 function askAcceptor(parse: Parser): SessionHandler {
