@@ -103,11 +103,16 @@ describe('a silent link', () => {
 
   test('behind TAKE, on the bus too: the target takes no write, because its claim may lose', async () => {
     const held = await moveUpTo('TAKE', 600);
+    // right after a pong, the target needs the longest to notice the silence
+    const lastPong = async () =>
+      String(await target.must('CLUSTER', 'NODES')).match(`${source.id}(?: \\S+){4} (\\d+)`)![1];
+    const before = await lastPong();
+    await cluster.until('the next pong', async () => (await lastPong()) !== before);
     source.server.signal('SIGSTOP');
     onTestFinished(() => source.server.signal('SIGCONT'));
     held.pass();
     expect(await held.reply()).toBe('+OK\r\n');
-    await target.must('CONFIG', 'SET', 'cluster-node-timeout', 1000);
+    await target.must('CONFIG', 'SET', 'cluster-node-timeout', 2000);
     expect(await target.call('SET', keys[0], 'lost')).toMatchObject({ message: expect.stringMatching(/^CLUSTERDOWN/) });
     source.server.signal('SIGCONT');
     expect(await reach(cluster, source)).toBe('success');
