@@ -419,6 +419,8 @@ describe('with a replica of the target', () => {
     held.pass();
     expect(await reach(cluster, source)).toMatch(/^failed .*A failover or a shutdown/);
     await replica.must('CLIENT', 'UNPAUSE');
+    // a second request would abandon the election, and the masters vote only once in two node timeouts
+    await cluster.until('the first attempt has ended', async () => !(await isPaused()));
     await cluster.failOver(replica);
     await cluster.inSync(target, replica);
     await cluster.failOver(target);
