@@ -275,6 +275,12 @@ export class Arena {
     return handle;
   }
 
+  /** The first `bytes` bytes of a block, to fill a private one. */
+  bytesOf(handle: number, bytes: number): Buffer {
+    const start = (handle & OFFSET_MASK) << 4;
+    return this.buf[handle >>> 26].subarray(start, start + bytes);
+  }
+
   /** Turns a private block into an ordinary one; the caller adds it to the data. */
   adopt(handle: number): void {
     this.mutations++;

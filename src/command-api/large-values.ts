@@ -16,8 +16,6 @@ import type { Keyspace } from '../keyspace/keyspace.ts';
 import type { Args } from '../resp/args.ts';
 import type { ReplyWriter } from '../resp/reply-writer.ts';
 
-const OFFSET_MASK = 0x3ffffff;
-
 /** Private blocks of one command, and the argument in each. Handle 0: it has become a value of a key. */
 export interface PrivateBlocks {
   readonly arenas: Arena[];
@@ -106,9 +104,8 @@ export class LargeValues {
     if (this.privates === null) return;
     const { arenas, handles, args: indices } = this.privates;
     for (let i = 0; i < handles.length; i++) {
-      const handle = handles[i];
-      const to = arenas[i].buf[handle >>> 26];
-      args.buf.copy(to, (handle & OFFSET_MASK) << 4, args.starts[indices[i]], args.ends[indices[i]]);
+      const arg = indices[i];
+      args.buf.copy(arenas[i].bytesOf(handles[i], args.length(arg)), 0, args.starts[arg], args.ends[arg]);
     }
   }
 

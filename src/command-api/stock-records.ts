@@ -36,6 +36,11 @@ export function mayBeForeign(name: string): boolean {
   return REWRITES.has(name);
 }
 
+/** Argument `arg` of a record is a payload of RESTORE that Redis 7.0 can read. So the record keeps its form. */
+export function isStockPayload(name: string, arg: number, firstByte: number): boolean {
+  return name === 'RESTORE' && arg === PAYLOAD && firstByte <= RDB_TYPE.streamListpacks2;
+}
+
 /** Gives the last staged record the form for all replicas. Its command has made the change in `ks`. */
 export function putStockForm(staged: StagedRecords, ks: Keyspace): void {
   const last = staged.count - 1;
@@ -114,7 +119,7 @@ function fieldsByDeadline(ks: Keyspace, db: number, first: number): Map<number, 
 
 /** RESTORE key ms payload REPLACE …: a payload of a newer type comes twice, first in the form of Redis 7.0. */
 function splitRestore(staged: StagedRecords, db: number, ks: Keyspace): void {
-  if (args.buf[args.starts[PAYLOAD]] <= RDB_TYPE.streamListpacks2) return;
+  if (isStockPayload('RESTORE', PAYLOAD, args.buf[args.starts[PAYLOAD]])) return;
   const frame = takeOut(staged);
   const payload = payloadOf(ks, findKey(ks, db), false, 'stock');
   const out = staged.start(db);

@@ -2,14 +2,17 @@
 import type { Keyspace } from '../keyspace/keyspace.ts';
 import type { StreamLog } from '../replication/stream-log.ts';
 import type { Args } from '../resp/args.ts';
+import { isLasting } from '../resp/lasting-buffers.ts';
 import type { Command } from './command.ts';
 import type { CommandContext } from './command-context.ts';
 import { RecordTaker, type RecordWriter, writeCommand } from './record-taker.ts';
 import { StagedRecords } from './staged-records.ts';
-import { mayBeForeign, putStockForm } from './stock-records.ts';
+import { isStockPayload, mayBeForeign, putStockForm } from './stock-records.ts';
 
 const MULTI = Buffer.from('*1\r\n$5\r\nMULTI\r\n');
 const EXEC = Buffer.from('*1\r\n$4\r\nEXEC\r\n');
+/** A longer argument goes to the stream from its own buffer, if possible. */
+const COPIED_BYTES = 2 ** 20;
 
 export class StreamTaker extends RecordTaker implements RecordWriter {
   /** A script has turned replication off for its next commands (redis.set_repl). */
@@ -20,6 +23,7 @@ export class StreamTaker extends RecordTaker implements RecordWriter {
   private only: Args | null = null;
   // the record that is being written
   private ks: Keyspace | null = null;
+  private name = '';
   private argc = 0;
   private written = 0;
   private mayBeForeign = false;
@@ -37,6 +41,7 @@ export class StreamTaker extends RecordTaker implements RecordWriter {
   override start(_ctx: CommandContext, ks: Keyspace, db: number, argc: number): RecordWriter {
     this.staged.start(db).array(argc);
     this.ks = ks;
+    this.name = '';
     this.argc = argc;
     this.written = 0;
     this.mayBeForeign = false;
@@ -91,7 +96,7 @@ export class StreamTaker extends RecordTaker implements RecordWriter {
     if (isTransaction) log.put(MULTI, 0, MULTI.length);
     for (let i = 0; i < staged.count; i++) {
       log.select(staged.databaseOf(i));
-      log.put(staged.out.buf, staged.startOf(i), staged.startOf(i + 1));
+      staged.putInto(log, i);
     }
     if (isTransaction) log.put(EXEC, 0, EXEC.length);
   }
@@ -108,12 +113,19 @@ export class StreamTaker extends RecordTaker implements RecordWriter {
   // ---- RecordWriter
 
   arg(buf: Buffer, start: number, end: number): void {
-    this.staged.out.bulk(buf, start, end);
+    if (end - start > COPIED_BYTES && this.mayBorrow(buf, start)) this.staged.borrow(buf.subarray(start, end));
+    else this.staged.out.bulk(buf, start, end);
     this.endArgument();
   }
 
+  /** A record that may need another form is read again, so all its bytes must be staged. */
+  private mayBorrow(buf: Buffer, start: number): boolean {
+    if (this.mayBeForeign && isStockPayload(this.name, this.written, buf[start])) this.mayBeForeign = false;
+    return !this.mayBeForeign && isLasting(buf);
+  }
+
   argText(latin1: string): void {
-    if (this.written === 0) this.mayBeForeign = mayBeForeign(latin1);
+    if (this.written === 0) this.mayBeForeign = mayBeForeign((this.name = latin1));
     this.staged.out.bulkText(latin1);
     this.endArgument();
   }

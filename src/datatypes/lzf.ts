@@ -82,28 +82,54 @@ function matchLength(from: Buffer, a: number, b: number, end: number): number {
 
 /** Expands from[start, end) into `to`; false: the data is damaged or does not have `length` bytes. */
 export function lzfExpand(from: Buffer, start: number, end: number, to: Buffer, length: number): boolean {
-  let i = start;
-  let out = 0;
-  while (i < end) {
-    const control = from[i++];
-    if (control < 32) {
-      const run = control + 1;
-      if (i + run > end || out + run > length) return false;
-      from.copy(to, out, i, i + run);
-      i += run;
-      out += run;
-      continue;
-    }
-    let run = control >> 5;
-    if (run === 7) {
-      if (i >= end) return false;
-      run += from[i++];
-    }
-    run += 2;
-    if (i >= end) return false;
-    let source = out - (((control & 31) << 8) | from[i++]) - 1;
-    if (source < 0 || out + run > length) return false;
-    for (let k = 0; k < run; k++) to[out++] = to[source++];
+  return new LzfExpansion(from, start, end, to, length).runUntil(end);
+}
+
+/** As `lzfExpand`, in parts. */
+export class LzfExpansion {
+  /** In `from`. */
+  pos: number;
+  private out = 0;
+  private readonly from: Buffer;
+  private readonly end: number;
+  private readonly to: Buffer;
+  private readonly length: number;
+
+  constructor(from: Buffer, start: number, end: number, to: Buffer, length: number) {
+    this.from = from;
+    this.pos = start;
+    this.end = end;
+    this.to = to;
+    this.length = length;
   }
-  return out === length;
+
+  /** Continues until `pos` is at least `stop`, which must not be beyond the end. False: the data is damaged. */
+  runUntil(stop: number): boolean {
+    const { from, end, to, length } = this;
+    let { pos: i, out } = this;
+    while (i < stop) {
+      const control = from[i++];
+      if (control < 32) {
+        const run = control + 1;
+        if (i + run > end || out + run > length) return false;
+        from.copy(to, out, i, i + run);
+        i += run;
+        out += run;
+        continue;
+      }
+      let run = control >> 5;
+      if (run === 7) {
+        if (i >= end) return false;
+        run += from[i++];
+      }
+      run += 2;
+      if (i >= end) return false;
+      let source = out - (((control & 31) << 8) | from[i++]) - 1;
+      if (source < 0 || out + run > length) return false;
+      for (let k = 0; k < run; k++) to[out++] = to[source++];
+    }
+    this.pos = i;
+    this.out = out;
+    return i < end || out === length;
+  }
 }

@@ -3,11 +3,16 @@
  * known to exist.
  */
 import { writeInteger } from '../resp/numbers.ts';
-import { lzfExpand } from './lzf.ts';
+import { LzfExpansion, lzfExpand } from './lzf.ts';
 
 const INTEGER_TEXT_BYTES = 24;
 /** The longest string, in bytes. */
 const MAX_STRING_BYTES = 2 ** 31 - 1;
+/** The special form of a string that is compressed with LZF. */
+const PACKED = 3;
+const PART_BYTES = 64 * 1024;
+/** It expands to 88 times as much at most. */
+const PACKED_PART_BYTES = 8 * 1024;
 
 export class DamagedRdbError extends Error {
   constructor(what: string) {
@@ -106,14 +111,13 @@ export class RdbReader {
   string(): void {
     const length = this.lengthOrForm();
     if (!this.isSpecial) {
-      if (length > MAX_STRING_BYTES) throw new DamagedRdbError('a string is too long');
-      this.need(length);
+      this.needPlain(length);
       this.sBuf = this.buf;
       this.sStart = this.pos;
       this.sEnd = this.pos += length;
       return;
     }
-    if (length === 3) return this.packedString();
+    if (length === PACKED) return this.packedString();
     const bytes = 1 << length;
     if (length > 2) throw new DamagedRdbError(`no form of string has the number ${length}`);
     this.need(bytes);
@@ -132,10 +136,7 @@ export class RdbReader {
   private packedString(): void {
     const packed = this.length();
     const length = this.length();
-    // LZF expands 3 bytes to 264 at most
-    if (length > MAX_STRING_BYTES || length > packed * 88 + 264)
-      throw new DamagedRdbError('a packed string is too long');
-    this.need(packed);
+    this.needPacked(packed, length);
     if (this.expanded.length < length) this.expanded = Buffer.allocUnsafeSlow(length);
     if (!lzfExpand(this.buf, this.pos, this.pos + packed, this.expanded, length))
       throw new DamagedRdbError('a packed string is damaged');
@@ -143,6 +144,56 @@ export class RdbReader {
     this.sBuf = this.expanded;
     this.sStart = 0;
     this.sEnd = length;
+  }
+
+  private needPlain(length: number): void {
+    if (length > MAX_STRING_BYTES) throw new DamagedRdbError('a string is too long');
+    this.need(length);
+  }
+
+  private needPacked(packed: number, length: number): void {
+    // LZF expands 3 bytes to 264 at most
+    if (length > MAX_STRING_BYTES || length > packed * 88 + 264)
+      throw new DamagedRdbError('a packed string is too long');
+    this.need(packed);
+  }
+
+  /** As `string`. A long one goes into the buffer that `bufferFor` returns for its length, with a yield after each part. */
+  *stringInParts(bufferFor: (bytes: number) => Buffer): Generator<void> {
+    const begin = this.pos;
+    const form = this.lengthOrForm();
+    const isPacked = this.isSpecial && form === PACKED;
+    const stored = isPacked ? this.length() : form;
+    const length = isPacked ? this.length() : form;
+    if (length <= PART_BYTES) {
+      this.pos = begin;
+      return this.string();
+    }
+    if (isPacked) this.needPacked(stored, length);
+    else this.needPlain(length);
+    const to = bufferFor(length);
+    yield* isPacked ? this.expandInParts(stored, to) : this.copyInParts(to);
+    this.sBuf = to;
+    this.sStart = 0;
+    this.sEnd = length;
+  }
+
+  private *copyInParts(to: Buffer): Generator<void> {
+    for (let at = 0; at < to.length; at += PART_BYTES) {
+      this.pos += this.buf.copy(to, at, this.pos, this.pos + PART_BYTES);
+      yield;
+    }
+  }
+
+  private *expandInParts(packed: number, to: Buffer): Generator<void> {
+    const end = this.pos + packed;
+    const expansion = new LzfExpansion(this.buf, this.pos, end, to, to.length);
+    while (this.pos < end) {
+      if (!expansion.runUntil(Math.min(this.pos + PACKED_PART_BYTES, end)))
+        throw new DamagedRdbError('a packed string is damaged');
+      this.pos = expansion.pos;
+      yield;
+    }
   }
 
   /** As `string`, but copies the bytes to a separate buffer: they stay valid until the next call of `heldString`. */
@@ -166,8 +217,8 @@ export class RdbReader {
   skipString(): void {
     const length = this.lengthOrForm();
     if (!this.isSpecial) return this.skip(length);
-    if (length < 3) return this.skip(1 << length);
-    if (length > 3) throw new DamagedRdbError(`no form of string has the number ${length}`);
+    if (length < PACKED) return this.skip(1 << length);
+    if (length > PACKED) throw new DamagedRdbError(`no form of string has the number ${length}`);
     const packed = this.length();
     this.length();
     this.skip(packed);

@@ -1,5 +1,5 @@
 /** RESTORE with a long payload waits while its value is built, one step per attempt (src/keyspace/payload-build.ts). */
-import { type CleanupSteps, latchFor } from '../../native-free-shm/deferred-cleanup.ts';
+import { type CleanupSteps, type DeferredCleanup, latchFor } from '../../native-free-shm/deferred-cleanup.ts';
 import type { Latch } from '../../native-free-shm/latch.ts';
 import type { Command } from '../command-api/command.ts';
 import { LONG_PAYLOAD_BYTES, PayloadBuild } from '../keyspace/payload-build.ts';
@@ -29,8 +29,12 @@ export function continueBuild(executor: Executor, build: PayloadBuild, priority:
   return GATE;
 }
 
-/** The command was refused, or its client has gone. */
-export function* dropBuild(build: PayloadBuild, latch: Latch): CleanupSteps {
+/** Frees the value if no key has it: the command was refused, or its client has gone. */
+export function endBuild({ latching }: Executor, build: PayloadBuild | null, cleanup: DeferredCleanup): void {
+  if (build?.hasValue) cleanup.addInUnit(dropBuild(build, latching.latches[build.ks.shard]));
+}
+
+function* dropBuild(build: PayloadBuild, latch: Latch): CleanupSteps {
   while (!latchFor(latch)) yield false;
   build.drop();
   latch.release();

@@ -11,6 +11,7 @@ import { COUNTER } from '../admin/server-counters.ts';
 import { arityError, type Command } from '../command-api/command.ts';
 import type { Session } from '../command-api/session.ts';
 import { unwrapRecord } from '../command-api/wrapped-records.ts';
+import type { PayloadBuild } from '../keyspace/payload-build.ts';
 import { LINK } from '../replication/replication-memory.ts';
 import type { StreamLog } from '../replication/stream-log.ts';
 import { Args } from '../resp/args.ts';
@@ -20,7 +21,8 @@ import { NEED_MORE, RequestReader } from '../resp/request-reader.ts';
 import { PROCESS_BITS, STATE, WAIT_BITS } from '../shard/shared-memory.ts';
 import { countCall } from './call-statistics.ts';
 import type { Evictor } from './evictor.ts';
-import { BUSY, DONE, type Executor } from './executor.ts';
+import { BUSY, DONE, type Executor, GATE } from './executor.ts';
+import { beginBuild, continueBuild, endBuild, hasLongPayload } from './long-payloads.ts';
 import { MasterBatch } from './master-batch.ts';
 import { feedMonitors } from './monitor-feed.ts';
 import { PipelineReader } from './pipeline-reader.ts';
@@ -70,6 +72,10 @@ export class MasterCommands {
   private attempts = 0;
   /** Where the next command begins. */
   private pos = 0;
+  /** Steady ms. */
+  private endMs = 0;
+  /** The value of the next command, if that has a long payload. */
+  private build: PayloadBuild | null = null;
 
   constructor(parts: MasterCommandsParts) {
     const { commands } = parts.executor;
@@ -87,19 +93,20 @@ export class MasterCommands {
     const { ctx } = executor;
     const { maxBulkBytes } = ctx;
     this.pos = 0;
+    this.endMs = endMs;
     ctx.obeysMaster = true;
     ctx.session = session;
     ctx.maxBulkBytes = Number.MAX_SAFE_INTEGER;
     ctx.reads?.begin(session, false);
     this.leavePriority();
-    this.stop = this.runUntil(input, endMs);
+    this.stop = this.runInput(input);
     ctx.obeysMaster = false;
     ctx.maxBulkBytes = maxBulkBytes;
     executor.batch.clear();
     return this.pos;
   }
 
-  private runUntil(input: Buffer, endMs: number): number {
+  private runInput(input: Buffer): number {
     const { executor, evictor, session, log, stateBits } = this.parts;
     while (this.pos < input.length) {
       const bits = (executor.gateBits = stateBits() & PROCESS_BITS);
@@ -110,7 +117,7 @@ export class MasterCommands {
       const outcome = this.runPipeline(input);
       if (outcome === BUSY) return STOP.waiting;
       evictor.makeRoom();
-      if (outcome !== DONE || session.server.steadyMs() > endMs) return STOP.time;
+      if (outcome !== DONE || session.server.steadyMs() > this.endMs) return STOP.time;
     }
     return STOP.input;
   }
@@ -211,10 +218,32 @@ export class MasterCommands {
       command.session(session, args, reply);
     } else {
       const shard = executor.router.route(command, args, session.db);
+      if (shard >= 0 && hasLongPayload(command, args)) return this.runWithBuild(command, args, priority);
       if (shard >= SEVERAL_SHARDS) return executor.executeWaiting(command, args, reply, session.db, false, priority);
       reply.error(routeError(shard));
     }
     return DONE;
+  }
+
+  /** GATE: the turn is over, and the value is not complete yet. */
+  private runWithBuild(command: Command, args: Args, priority: boolean): number {
+    const { executor, session, reply } = this.parts;
+    const build = (this.build ??= beginBuild(executor, command, args.copyOwned()));
+    while (!build.isDone) {
+      if (continueBuild(executor, build, priority) === BUSY) return BUSY;
+      this.attempts = 0;
+      if (session.server.steadyMs() > this.endMs) return GATE;
+    }
+    executor.ctx.build = build;
+    const outcome = executor.executeWaiting(command, args, reply, session.db, false, priority);
+    executor.ctx.build = null;
+    if (outcome === DONE) this.endBuild();
+    return outcome;
+  }
+
+  private endBuild(): void {
+    endBuild(this.parts.executor, this.build, this.parts.session.server.cleanup);
+    this.build = null;
   }
 
   private checkReply(command: Command, at: number): void {
@@ -226,6 +255,7 @@ export class MasterCommands {
   /** The connection is lost: the rest of an open transaction will not come. */
   close(): void {
     this.parts.session.leave();
+    this.endBuild();
     this.leavePriority();
   }
 

@@ -23,7 +23,7 @@ import type { Evictor } from './evictor.ts';
 import { BUSY, DONE, type Executor, GATE } from './executor.ts';
 import type { ForwardedCommands } from './forwarded-commands.ts';
 import { type GateFacts, isPaused, refuseByFlags, refuseByState, whileSlotWaits } from './gate.ts';
-import { beginBuild, continueBuild, dropBuild, hasLongPayload } from './long-payloads.ts';
+import { beginBuild, continueBuild, endBuild, hasLongPayload } from './long-payloads.ts';
 import { usesKeys } from './modes/session-modes.ts';
 import type { ReadyKeys } from './ready-keys.ts';
 import { HERE, type RegionGate } from './region-gate.ts';
@@ -205,18 +205,13 @@ export class WaitingCommands {
       return false;
     }
     this.leavePriority(item);
-    this.endBuild(item);
+    endBuild(executor, item.build, server.cleanup);
     this.answer(item, start);
     return true;
   }
 
-  private endBuild({ build }: WaitingCommand): void {
-    const { server, executor } = this.parts;
-    if (build?.hasStructure) server.cleanup.addInUnit(dropBuild(build, executor.latching.latches[build.ks.shard]));
-  }
-
   private abandon(item: WaitingCommand): void {
-    this.endBuild(item);
+    endBuild(this.parts.executor, item.build, this.parts.server.cleanup);
     this.parts.executor.ctx.large.dropPrivates();
     this.setThrottled(item, false);
     this.leavePriority(item);

@@ -51,16 +51,16 @@ export class PayloadBuild {
     this.outcome = yield* this.value.readInSteps(type, this.reader, READ_BYTES_PER_STEP);
   }
 
-  /** There is a structure that only `drop` would free. */
-  get hasStructure(): boolean {
-    return !this.isTaken && this.outcome === READ.ok && this.value.root !== 0;
+  /** There is a value that only `drop` would free. */
+  get hasValue(): boolean {
+    return !this.isTaken && (this.value.root !== 0 || this.value.block !== 0);
   }
 
   /** As RdbValueReader.read: the caller owns the value, and it is on the arena's current account. */
   take(): number {
     const { accounts, arena, values } = this.ks;
     const { type, root, encoding } = this.value;
-    if (this.hasStructure && accounts.rules !== null)
+    if (root !== 0 && accounts.rules !== null)
       accounts.move(NO_KEY, arena.account, values.kind(type).memoryBytes(root, encoding, 0));
     this.isTaken = true;
     return this.outcome;
@@ -68,6 +68,6 @@ export class PayloadBuild {
 
   drop(): void {
     this.ks.arena.account = NO_KEY;
-    this.ks.values.drop(this.value.type, this.value.root, this.value.encoding);
+    this.value.drop();
   }
 }

@@ -29,6 +29,8 @@ export class RdbValueReader {
   type = TYPE_STRING;
   root = 0;
   encoding = 0;
+  /** Register of `readInSteps`: the private block that has a long string (Arena.allocatePrivate), or 0. */
+  block = 0;
   /** Why the value could not be read. */
   damage: DamagedRdbError | null = null;
   /** Keep large encodings even if the value is small: for exact copies of Skein's own values. */
@@ -69,6 +71,9 @@ export class RdbValueReader {
   /** Yields between the parts of the types that large values have. `read` does without generators: they would slow down loading. */
   private readParts(rdbType: number, from: RdbReader): Iterable<void> {
     switch (rdbType) {
+      case RDB_TYPE.string:
+        this.type = TYPE_STRING;
+        return from.stringInParts((bytes) => this.openBlock(bytes));
       case RDB_TYPE.listQuicklist2:
         this.type = TYPE_LIST;
         return readListNodes(this.ks, from, this.roomFor, this.tookList);
@@ -95,8 +100,22 @@ export class RdbValueReader {
     return [];
   }
 
-  private failure(error: unknown): number {
+  private openBlock(bytes: number): Buffer {
+    const { arena } = this.ks;
+    this.block = arena.allocatePrivate(bytes);
+    if (this.block === 0) throw new NoRoomError();
+    return arena.bytesOf(this.block, bytes);
+  }
+
+  /** Frees the value that was read. */
+  drop(): void {
     if (this.root !== 0) this.ks.values.drop(this.type, this.root, this.encoding);
+    if (this.block !== 0) this.ks.arena.unpin(this.block);
+    this.root = this.block = 0;
+  }
+
+  private failure(error: unknown): number {
+    this.drop();
     if (error instanceof NoRoomError) return READ.noRoom;
     if (!(error instanceof DamagedRdbError)) throw error;
     this.damage = error;

@@ -5,10 +5,19 @@
  *
  * Invariant: n bytes that arrive in pieces cost O(n) copied bytes, however much of them is used in between.
  */
+import { isLasting, lastingBuffer } from '../resp/lasting-buffers.ts';
 import type { InputBuffers } from './input-buffers.ts';
 
 /** A longer buffer is replaced by a shorter one when half of it is used. */
 const LONG_BYTES = 64 * 1024;
+/** A copy of a longer frame would delay other clients. So it gets a lasting buffer, with room for the read that ends it. */
+const HUGE_FRAME_BYTES = 4 * 2 ** 20;
+const LAST_READ_BYTES = 512 * 1024;
+
+function newBuffer(leastBytes: number, frameBytes: number): Buffer {
+  if (frameBytes > HUGE_FRAME_BYTES) return lastingBuffer(Math.max(leastBytes, frameBytes + LAST_READ_BYTES));
+  return Buffer.allocUnsafeSlow(Math.max(leastBytes, frameBytes));
+}
 
 export class UnparsedInput {
   /** Null: there is no input. */
@@ -33,6 +42,12 @@ export class UnparsedInput {
   drop(): void {
     if (this.buf !== null) this.buffers.give(this.buf);
     this.forget();
+  }
+
+  /** All input is used. The buffer stays for the next input, if it has at most `keptBytes`. */
+  rewind(keptBytes: number): void {
+    if (this.buf !== null && (this.buf.length > keptBytes || isLasting(this.buf))) this.drop();
+    else this.start = this.end = 0;
   }
 
   /** As `drop`, while the buffer may still be in use. */
@@ -60,7 +75,10 @@ export class UnparsedInput {
       // a short rest must not hold on to a long buffer
       if (frameBytes > 0 || buf.length <= LONG_BYTES || length > buf.length >>> 1) return;
     }
-    const into = this.buffers.take(Math.max(length, frameBytes), isBrief);
+    const into =
+      frameBytes > HUGE_FRAME_BYTES
+        ? newBuffer(length, frameBytes)
+        : this.buffers.take(Math.max(length, frameBytes), isBrief);
     buf.copy(into, 0, start, end);
     if (buf === this.buf) this.buffers.give(buf);
     this.buf = into;
@@ -80,10 +98,8 @@ export class UnparsedInput {
   private makeRoom(length: number, frameBytes: number): void {
     const { buf, start, end, bytes } = this;
     const old = buf === null ? 0 : buf.length;
-    const reuses = buf !== null && bytes <= start && bytes + length <= old;
-    const into = reuses
-      ? buf
-      : Buffer.allocUnsafeSlow(Math.max(bytes + length, frameBytes, bytes * 2 > old ? old * 2 : old));
+    const reuses = buf !== null && bytes <= start && bytes + length <= old && !isLasting(buf);
+    const into = reuses ? buf : newBuffer(Math.max(bytes + length, bytes * 2 > old ? old * 2 : old), frameBytes);
     buf?.copy(into, 0, start, end);
     this.buf = into;
     this.start = 0;

@@ -322,7 +322,7 @@ class RdbLoad extends RdbWalk {
     const room = outcome !== READ.noRoom && ks.reserve(keyBytes + ENTRY_ROOM_BYTES);
     const twice = ks.find(db, hash, key, 0, keyBytes) !== 0;
     if (outcome === READ.ok && room && !twice) this.link(ks, value, hash, keyBytes);
-    else if (outcome === READ.ok && value.type !== TYPE_STRING) ks.values.drop(value.type, value.root, value.encoding);
+    else value.drop();
     this.holds = false;
     if (outcome === READ.damaged) throw value.damage!;
     if (outcome === READ.empty) return this.noteEmpty(keyBytes);

@@ -11,6 +11,8 @@
  *   copied verbatim (journal, replicas). Inline commands, frames with line ends other than CR LF, and renamed commands (rename-command)
  *   have -1.
  */
+import { keptBytes } from './lasting-buffers.ts';
+
 const FIRST_CAPACITY = 64;
 const KEPT_CAPACITY = 64 * 1024;
 const NO_BYTES = Buffer.alloc(0);
@@ -114,7 +116,7 @@ export class Args {
     const framed = this.frameStart >= 0;
     const base = framed ? this.frameStart : this.starts[0];
     const end = framed ? this.frameEnd : this.ends[count - 1];
-    own.buf = Buffer.from(this.buf.subarray(base, end));
+    own.buf = keptBytes(this.buf, base, end);
     for (let i = 0; i < count; i++) {
       own.starts[i] = this.starts[i] - base;
       own.ends[i] = this.ends[i] - base;

@@ -10,7 +10,14 @@ import { fill, KINDS } from './large-keys.ts';
 
 const OTHER_WRITES = ['RPUSH l a', 'SADD s 1', 'ZADD z 1 a', 'HSET h a b', 'XADD x * a b', 'DEL l s z h x'];
 
-test.each(KINDS)('other commands run while a %s is built, and a failure leaves no memory behind', (kind) => {
+/** About 400 KB, which DUMP compresses to a quarter. */
+const PACKED = Array.from({ length: 20_000 }, (_, i) => `the number ${i * 7919}`).join();
+const VALUES = [
+  ...KINDS.map((kind) => [kind, fill(kind, 'k', kind === 'string' ? 20_000 : 4000)] as const),
+  ['compressed string', ['SET', 'k', PACKED]] as const,
+];
+
+test.each(VALUES)('other commands run while a %s is built, and a failure leaves no memory behind', (_, create) => {
   const rig = new WorkerRig({ workers: 1, shards: 1, arenaBytes: 2 ** 27 });
   const [worker] = rig.workers;
   const [ks] = worker.access.spaces;
@@ -19,6 +26,7 @@ test.each(KINDS)('other commands run while a %s is built, and a failure leaves n
   const liveBytes = () => {
     while (!worker.server.cleanup.isDone) worker.server.cleanup.work();
     while (ks.freeDropped(1000));
+    ks.arena.freeOrphans();
     return ks.arena.liveBytes();
   };
   /** Returns the reply and the number of steps. The client leaves after `patience` steps. */
@@ -33,7 +41,7 @@ test.each(KINDS)('other commands run while a %s is built, and a failure leaves n
     }
     return { reply: client.replies[0], steps };
   };
-  run(...fill(kind, 'k', 4000));
+  run(...create);
   const dumped = run('DUMP', 'k');
   const payload = Buffer.from(dumped.slice(dumped.indexOf('\n') + 1, -2), 'latin1');
   const before = liveBytes();
@@ -46,7 +54,7 @@ test.each(KINDS)('other commands run while a %s is built, and a failure leaves n
   expect(restore('k', payload).reply).toContain('BUSYKEY');
   const { reply, steps } = restore('copy', payload);
   expect(reply).toBe('+OK\r\n');
-  expect(steps).toBeGreaterThan(kind === 'string' ? 1 : 8);
+  expect(steps).toBeGreaterThan(8);
   const sortedBytes = (key: string) => Buffer.from(run('DUMP', key).slice(0, -10), 'latin1').sort();
   expect(sortedBytes('copy').equals(sortedBytes('k'))).toBe(true);
   run('DEL', 'copy');

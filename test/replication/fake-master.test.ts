@@ -3,9 +3,11 @@
 import { execFileSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { expect, test } from 'vitest';
+import { fill } from '../migrate/large-keys.ts';
 import { describeWith } from '../server/describe-with.ts';
 import { type Command, frame } from '../server/resp-client.ts';
-import { waitUntil } from '../server/wait-until.ts';
+import { SKEIN } from '../server/server-command.ts';
+import { PATIENCE_MS, waitUntil } from '../server/wait-until.ts';
 import { HISTORY, infoBecomes, infoField, numberedKeys, snapshotOf } from './scripted-master.ts';
 import { ScriptedReplicas } from './scripted-replicas.ts';
 
@@ -36,6 +38,30 @@ test('a value of 100 MB comes in pieces, despite the limits for clients', async 
   const { link, client } = await group.start({ 'proto-max-bulk-len': '1mb' });
   await link.apply(['SET', 'a', Buffer.alloc(100e6)], ['APPEND', 'a', 'x']);
   expect(await client.call('STRLEN', 'a')).toBe(100e6 + 1);
+});
+
+test('a replica answers while it builds the value of a long RESTORE, and a lost link leaves nothing of it', async () => {
+  const source = await (await group.servers.start({ command: SKEIN })).connect();
+  await source.must(...fill('set', 'k', 200_000));
+  const restore: Command = ['RESTORE', 'k', 0, Buffer.from(String(await source.must('DUMP', 'k')), 'latin1')];
+  let { link, client } = await group.start({ workers: 1 });
+  const usedBytes = async () => Number(await infoField(client, 'used_memory'));
+  const before = await usedBytes();
+  const { offset } = link;
+  link.send([restore]);
+  await waitUntil('a part of the value', async () => (await usedBytes()) > before + 2e6, PATIENCE_MS, 0);
+  expect(
+    await client.pipeline([
+      ['EXISTS', 'k'],
+      ['CLIENT', 'KILL', 'TYPE', 'master'],
+    ]),
+  ).toEqual([0, 1]);
+  link = await group.master.next();
+  expect(link.wish).toEqual([HISTORY, String(offset + 1)]);
+  await waitUntil('the memory is free', async () => (await usedBytes()) < before + 2e6);
+  link.resume();
+  await link.apply(restore, ['SADD', 'k', 'more']);
+  expect(await client.call('SCARD', 'k')).toBe(200_001);
 });
 
 test('expired keys are absent but counted, RANDOMKEY ends, and only the master removes them', async () => {

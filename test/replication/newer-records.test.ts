@@ -1,4 +1,5 @@
 /** Commands and types that Redis 7.0 does not know: a Skein replica gets all of them, a stock replica what it can read. */
+import { randomBytes } from 'node:crypto';
 import fc from 'fast-check';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { fromRows, type Words } from '../differential/arbitrary-parts.ts';
@@ -69,6 +70,19 @@ describeWith(['redis-server'], 'newer records', () => {
     await master.must('DEBUG', 'CHANGE-REPL-ID');
     await waitUntil('both synchronize', async () => String(await master.must('INFO')).includes('sync_full:4'));
     await expectNewerValues();
+  });
+
+  test('huge arguments reach both replicas, with and without a newer form', async () => {
+    const value = randomBytes(5 * 2 ** 20);
+    await master.must('SET', 'plain', value, 'EX', 1000);
+    await master.must('HSETEX', 'timed', 'PXAT', FAR, 'FIELDS', 1, 'f', value);
+    for (const key of ['plain', 'timed'])
+      await master.must('RESTORE', `${key}-copy`, 0, Buffer.from(String(await master.must('DUMP', key)), 'latin1'));
+    await expectNoErrors();
+    expect(await skein.must('DEBUG', 'DIGEST')).toBe(await master.must('DEBUG', 'DIGEST'));
+    for (const read of ['GET plain', 'GET plain-copy', 'HGET timed f', 'HGET timed-copy f'])
+      expect((await stock.must(...read.split(' '))) === value.toString('latin1'), read).toBe(true);
+    await master.must('FLUSHALL');
   });
 
   /** Without what Redis 7.0 cannot have: the digest of a hash shows the deadlines of its fields. */

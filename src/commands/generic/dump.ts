@@ -94,19 +94,19 @@ export function restore(ctx: CommandContext, args: Args, reply: ReplyWriter): vo
   const isWhole = ctx.build?.isWhole ?? isWholePayload(args.buf, start, end);
   if (!isWhole && !ctx.skipsChecksums) return reply.error(BAD_PAYLOAD);
   const ks = ctx.space(1);
-  if (!ks.reserve((end - start) * 2)) return reply.error(ERR.OOM);
   const build = isWhole ? ctx.build : null;
+  if (build === null && !ks.reserve((end - start) * 2)) return reply.error(ERR.OOM);
   const reader = build?.reader ?? new RdbReader(args.buf, start + 1, end - PAYLOAD_TAIL_BYTES);
   const value = build?.value ?? new RdbValueReader(ks);
   const outcome = build?.take() ?? value.read(payloadType(args.buf, start, end), reader);
   if (outcome === READ.noRoom) return reply.error(ERR.OOM);
   if (outcome !== READ.ok || reader.pos !== reader.end) {
-    if (outcome === READ.ok && value.root !== 0) ks.values.drop(value.type, value.root, value.encoding);
+    value.drop();
     return reply.error(BAD_FORMAT);
   }
   const deadline = ttl === 0 ? NO_DEADLINE : options.absolute ? ttl : ctx.nowMs + ttl;
   if (deadline !== NO_DEADLINE && deadline <= ctx.expiryMs) {
-    if (value.root !== 0) ks.values.drop(value.type, value.root, value.encoding);
+    value.drop();
     if (old !== 0) {
       ctx.effectDelete(1);
       ks.remove(ctx.db, old);
@@ -138,6 +138,7 @@ function createKey(
   const { buf } = args;
   const start = args.starts[1];
   const end = args.ends[1];
+  if (value.block !== 0) return ks.setPrivate(db, hash, buf, start, end, value.block, reader.sEnd, deadline, 0);
   if (value.type === TYPE_STRING)
     return ks.setString(db, hash, buf, start, end, reader.sBuf, reader.sStart, reader.sEnd, deadline, 0);
   return ks.createStructure(db, hash, buf, start, end, value.type, value.root, value.encoding, deadline, 0);

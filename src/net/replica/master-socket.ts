@@ -73,9 +73,7 @@ export class MasterSocket {
   use(bytes: number): void {
     const { input } = this;
     input.start += bytes;
-    if (input.bytes > 0) return;
-    if (input.freeBytes > KEPT_BYTES) input.drop();
-    else input.start = input.end = 0;
+    if (input.bytes === 0) input.rewind(KEPT_BYTES);
   }
 
   /** The next line; null: it has not come yet. Skips the empty lines by which the master shows that it is alive. Throws LinkError. */

@@ -70,7 +70,7 @@ export class RecordRunner {
       while (!build.isDone) await shardSteps.read(shard, () => build.step());
       await this.runWaiting(command, args, build);
     } finally {
-      if (build.hasStructure) await shardSteps.read(shard, () => build.drop());
+      if (build.hasValue) await shardSteps.read(shard, () => build.drop());
     }
   }
 
