@@ -66,8 +66,8 @@ export const PERSISTENCE_SETTINGS = [
     2097152,
     1024,
     INT_MAX,
-    'Bytes to load before clients are served again.',
-    { isHidden: true },
+    'While a replica loads a smaller snapshot, commands wait up to a second instead of getting LOADING.',
+    { isHidden: true, implemented: true },
   ),
   choice(
     'sanitize-dump-payload',

@@ -85,7 +85,7 @@ export function whileSlotWaits(bits: number): number {
 /** Checks that depend on the state of the server (rule "decide under the latch"). Returns the error or null. */
 export function refuseByState(command: Command, facts: GateFacts, bits: number): string | null {
   // also those with the flag `loading` (WATCH): they would advance the time of a shard whose records are replayed
-  if ((bits & STATE.loading) !== 0 && command.run !== null) return LOADING;
+  if (refusesFor(STATE.loading, bits) && command.run !== null) return LOADING;
   if ((bits & DISK_BITS) !== 0 && command.spec.reportsDiskErrors === true) {
     const refusal = diskRefusal(facts, bits);
     if (refusal !== null) return refusal;
@@ -108,10 +108,15 @@ export function refuseByFlags(flagBits: number, facts: GateFacts, bits: number):
   if ((bits & STATE.fewReplicas) !== 0 && (flagBits & FLAG.write) !== 0) return FEW_REPLICAS;
   const staleRefusal = refuseStale(flagBits, bits);
   if (staleRefusal !== null) return staleRefusal;
-  if ((bits & STATE.loading) !== 0 && (flagBits & FLAG.loading) === 0) return LOADING;
-  if ((bits & STATE.asyncLoading) !== 0 && (flagBits & FLAG.no_async_loading) !== 0) return LOADING;
+  if (refusesFor(STATE.loading, bits) && (flagBits & FLAG.loading) === 0) return LOADING;
+  if (refusesFor(STATE.asyncLoading, bits) && (flagBits & FLAG.no_async_loading) !== 0) return LOADING;
   if ((bits & STATE.shuttingDown) !== 0 && (flagBits & FLAG.write) !== 0) return SHUTTING_DOWN;
   return null;
+}
+
+/** This kind of load is under way, and commands do not wait for it. */
+function refusesFor(loadingBit: number, bits: number): boolean {
+  return (bits & (loadingBit | STATE.briefLoad)) === loadingBit;
 }
 
 /** The error for commands that would show or need data which may be old, or null. */
@@ -133,10 +138,10 @@ export function unsavedError(diskErrorText: string): string {
   return UNSAVED_DISK + diskErrorText + UNSAVED_CHANGE;
 }
 
-/** Must this command wait for the end of CLIENT PAUSE, or for snapshot memory (rule "announce before changing")? */
+/** Must this command wait for the end of CLIENT PAUSE or a brief load, or for snapshot memory (rule "announce before changing")? */
 export function isPaused(flagBits: number, bits: number): boolean {
   if ((bits & WAIT_BITS) === 0) return false;
-  if ((bits & STATE.pausedAll) !== 0 || (flagBits & FLAG.write) !== 0) return true;
+  if ((bits & (STATE.pausedAll | STATE.briefLoad)) !== 0 || (flagBits & FLAG.write) !== 0) return true;
   if ((flagBits & FLAG.may_replicate) === 0) return false;
   // snapshot memory delays scripts, which may write, but not PUBLISH
   return (bits & STATE.pausedWrites) !== 0 || (flagBits & FLAG.noscript) !== 0;

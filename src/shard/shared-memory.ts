@@ -117,6 +117,8 @@ export const STATE = {
   asyncLoading: 8192,
   /** Raft is on, and this node is not the leader of a single region: commands pass src/dispatch/region-gate.ts. */
   raft: 16384,
+  /** A replica loads a small snapshot. Commands wait and get no LOADING, because Redis loads it between two commands. */
+  briefLoad: 32768,
 } as const;
 /**
  * The upper half of PROCESS.state is a generation. It is incremented when facts change that commands were admitted by, such as the rights of
@@ -140,6 +142,7 @@ export const PROCESS_BITS =
   STATE.stale |
   STATE.asyncLoading |
   STATE.raft |
+  STATE.briefLoad |
   GENERATION_BITS;
 export const LOADING_BITS = STATE.loading | STATE.asyncLoading;
 /** They can stay set for ever. */
@@ -149,11 +152,11 @@ export const BUSY_BITS = STATE.scriptBusy | STATE.functionBusy;
 /** Some or all commands wait, and keys do not expire. */
 export const PAUSE_BITS = STATE.pausedWrites | STATE.pausedAll;
 /** Some commands wait. */
-export const WAIT_BITS = PAUSE_BITS | STATE.snapshotFull;
+export const WAIT_BITS = PAUSE_BITS | STATE.snapshotFull | STATE.briefLoad;
 /** With one of these bits the gate refuses or delays some commands (src/dispatch/gate.ts). */
 export const GATE_BITS = STATE_GENERATION - 1;
 /** The same for commands that only read. */
-export const READ_GATE_BITS = STATE.loading | STATE.pausedAll | STATE.stale | STATE.raft | BUSY_BITS;
+export const READ_GATE_BITS = STATE.loading | STATE.briefLoad | STATE.pausedAll | STATE.stale | STATE.raft | BUSY_BITS;
 
 /**
  * Bits of SHARD.interest: a client waits for, watches or tracks a key of this shard. `settling`: a blocked client must be served that needs

@@ -37,15 +37,12 @@ nodes=${SUITE_NODES:-20}
 [[ ${1:-} != --short ]] || units=("${SHORT[@]}") nodes=10
 sed -i "s/^set ::instances_count 20/set ::instances_count $nodes/" "$work/tests/cluster/run.tcl"
 sed -i -E 's/^test "(\(init\) )?/test "(init) /' "$tests/includes/init-tests.tcl"
-# A replica may just be loading a snapshot when the next unit resets it.
-sed -i -e 's/R $id MULTI/wait_for_condition 1000 50 {![catch {catch {R $id DISCARD}; &/' \
-  -e 's/R $id EXEC/&} problem]} else {fail $problem}/' "$tests/includes/init-tests.tcl"
 
 sed -n 's/^- in runtest-cluster, `\(.*\)`: .*/\1/p' test/compat/SKIPS.md >"$work/skips"
 sed -i "s|^proc test {descr code} {|&\n    if {\$descr in [split [exec cat $work/skips] \\\\n]} {return [puts \"\$descr: SKIPPED\"]}|" "$work/tests/instances.tcl"
 # On a busy machine a start can take more than five seconds.
 sed -i 's/\(server_is_up .* \$port\) 100\]/\1 900]/' "$work/tests/instances.tcl"
-# These tests use a replica without waiting for its first synchronization. Redis loads a small snapshot between two commands.
+# These tests use a replica without waiting for its first synchronization.
 in_sync='wait_for_condition 1000 50 {[RI 1 master_link_status] eq {up}} else {fail "no sync"}'
 sed -i "s/^ *\(.primary SET a 1\|set replica_digest \)/$in_sync; &/" "$tests"/{16,22}-*.tcl
 # CLIENT KILL answers before the connection is closed.

@@ -41,6 +41,24 @@ function sendRest(link: ScriptedLink): void {
   link.socket.write(MARK);
 }
 
+test('commands wait for a small snapshot, and get LOADING only if it takes long', async () => {
+  const { client, link: first } = await group.start({}, OLD);
+  const pollUntilNew = async (): Promise<Set<string>> => {
+    const replies = new Set<string>();
+    while (!replies.has(':300')) replies.add(String(await client.callRaw(['DBSIZE'])).split(/[ \r]/)[0]);
+    return replies;
+  };
+  let link = await reconnected(first);
+  const [quick] = await Promise.all([pollUntilNew(), link.fullSync(NEW)]);
+  expect(quick).toEqual(new Set([':100', ':300']));
+
+  link = await (await reconnected(link)).fullSync(OLD);
+  await client.must('CONFIG', 'SET', 'key-load-delay', 12_000);
+  link = await reconnected(link);
+  const [slow] = await Promise.all([pollUntilNew(), link.fullSync(NEW)]);
+  expect(slow).toEqual(new Set([':100', '-LOADING', ':300']));
+});
+
 test('swapdb serves the old data until the swap, which breaks watches and caches, and uses no file', async () => {
   const { client, replica, link: first } = await group.start(SWAPDB, OLD);
   const link = await halfSent(first);

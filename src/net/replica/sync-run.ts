@@ -8,12 +8,14 @@
  * Invariant 2: when it ends, with or without success, memory and journal hold the same data, and the hidden databases are empty.
  */
 
+import { statSync } from 'node:fs';
 import { SAVE } from '../../admin/save-state.ts';
 import { placeOf } from '../../data-set/data-directory.ts';
 import { lockDataSet, unlockDataSet, WORK } from '../../data-set/data-set-lock.ts';
 import { ELSEWHERE, isClaimed } from '../../data-set/folder-claim.ts';
 import { replayOpenJournals } from '../../data-set/journal-reload.ts';
 import { recountByRules } from '../../data-set/memory-rule-switch.ts';
+import type { Timer } from '../../env/host.ts';
 import { pause } from '../../env/pauses.ts';
 import { JournalControl } from '../../journal/journal-control.ts';
 import { POLICY } from '../../journal/journal-memory.ts';
@@ -26,11 +28,14 @@ import { loadHidden } from './hidden-load.ts';
 import { keepSyncFile, removeSyncFile, replaceJournal } from './sync-files.ts';
 
 const LOCK_POLL_MS = 2;
+/** Commands wait this long for a small snapshot. Then they get LOADING. */
+const BRIEF_LOAD_MS = 1000;
 const NOT_WANTED: SyncFailure = { problem: 'the server does not follow this master any more', cause: 'other' };
 
 export class SyncRun {
   private readonly acceptor: Acceptor;
   private readonly order: SyncOrder;
+  private patience: Timer | undefined;
 
   constructor(acceptor: Acceptor, order: SyncOrder) {
     this.acceptor = acceptor;
@@ -44,6 +49,7 @@ export class SyncRun {
     for (let work = 0; (work = lockDataSet(access.process, WORK.reload)) !== 0; await pause(LOCK_POLL_MS))
       if (work === WORK.rewrite) await snapshots.stop();
     const failure = (await this.begin()) ?? (await this.replaceData());
+    this.endBriefLoad();
     removeSyncFile(this.order.source);
     unlockDataSet(access.process);
     supervisor.send(0, { kind: 'sync-ended', failure });
@@ -61,18 +67,33 @@ export class SyncRun {
 
   /** From now on REPLICAOF is refused. Returns why the load cannot begin, or null. */
   private async begin(): Promise<SyncFailure | null> {
-    const { settings, access, stream, snapshots } = this.acceptor;
+    const { settings, access, stream, snapshots, host } = this.acceptor;
     if (this.hasJournal && !isClaimed(access.process, placeOf(settings))) return { problem: ELSEWHERE, cause: 'other' };
     const { keepsOld, id } = this.order;
+    const briefBit = this.isSmall ? STATE.briefLoad : 0;
     let begins = false;
     await underAllLatchesSoon(access, () => {
       begins = this.isWanted();
       // as in Redis, clients read the old data only if it is an earlier state of the same history
-      if (begins) access.setState(keepsOld && id === stream.id ? STATE.asyncLoading : STATE.loading, true);
+      if (begins) access.setState(briefBit | (keepsOld && id === stream.id ? STATE.asyncLoading : STATE.loading), true);
     });
+    this.patience = host.after(BRIEF_LOAD_MS, () => this.endBriefLoad());
     // a snapshot of the old data would keep its memory, and could replace the newer file
     if (begins) await snapshots.stop();
     return begins ? null : NOT_WANTED;
+  }
+
+  private get isSmall(): boolean {
+    const { source } = this.order;
+    const bytes = typeof source === 'string' ? statSync(source, { throwIfNoEntry: false })?.size : undefined;
+    return bytes !== undefined && bytes < this.acceptor.settings.number('loading-process-events-interval-bytes');
+  }
+
+  private endBriefLoad(): void {
+    const { access } = this.acceptor;
+    this.patience?.close();
+    access.setState(STATE.briefLoad, false);
+    access.ringWorkers();
   }
 
   private async replaceData(): Promise<SyncFailure | null> {
