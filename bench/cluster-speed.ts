@@ -7,7 +7,7 @@ import { parseArgs } from 'node:util';
 import type { ClusterNode } from '../test/cluster/cluster-node.ts';
 import { tagOfSlot } from '../test/cluster/routing-client.ts';
 import { TestCluster } from '../test/cluster/test-cluster.ts';
-import { type ServerCommand, STOCK } from '../test/server/server-command.ts';
+import { referenceServer, type ServerCommand, STOCK } from '../test/server/server-command.ts';
 import { ServerGroup } from '../test/server/server-process.ts';
 import { PATIENCE_MS, pauseFor, waitUntil } from '../test/server/wait-until.ts';
 import { compareInPairs } from './paired-runs.ts';
@@ -78,9 +78,12 @@ async function failOverTwice({ command }: { command: ServerCommand }): Promise<F
 }
 
 async function measureFailovers(rounds: number): Promise<void> {
+  // Redis 7.0 overwrites nodes.conf. Redis 7.2 replaces it, as Skein does, and that takes a second fsync.
+  const newer = referenceServer('redis-7.2');
   const results = await alternate(
     [
       { name: 'redis', command: STOCK },
+      ...(newer === null ? [] : [{ name: 'redis 7.2', command: newer }]),
       { name: 'skein', command: skein },
     ],
     rounds,
