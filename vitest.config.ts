@@ -10,8 +10,8 @@ const PARTS = 'test/{tidy,native-free-shm,unit}/**/!(*stock*).test.ts';
 /** Tests with servers that `npm test` runs before a commit: some of each kind, all of them short. */
 const QUICK = [
   'test/applications/queue-patterns.test.ts',
-  'test/checkers/{linearizability,list-append,racing-clients}.test.ts',
-  'test/clients/{blocking,ioredis,node-redis,pubsub,scripts,transaction-limits}.test.ts',
+  'test/checkers/{linearizability,list-append}.test.ts',
+  'test/clients/{blocking,ioredis,pubsub,scripts,transaction-limits}.test.ts',
   'test/compat/{command-metadata,old-files,script-numbers,script-replies,states-go-round}.test.ts',
   'test/crash/damaged-files.test.ts',
   'test/differential/generated-commands.test.ts',
