@@ -11,3 +11,6 @@ export type BusOrder = WithoutKeys<BusCommand> | LinkOrder;
 
 /** The bus port is the port for clients plus this, unless a setting or CLUSTER MEET names another. */
 export const BUS_PORT_DISTANCE = 10_000;
+
+/** The highest epoch that a command may name. Epochs are doubles, and must be able to rise. */
+export const MOST_EPOCH = 2 ** 52;

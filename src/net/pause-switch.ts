@@ -42,14 +42,13 @@ export class ClientPause {
     return this.access.headers.some(({ i32 }) => (Atomics.load(i32, SHARD.interest) & INTEREST.locks) !== 0);
   }
 
-  /** Pauses writes until `release`. Resolves when the last MIGRATE has ended, too. */
-  async hold(holder: object): Promise<void> {
-    await this.holdNewWrites(holder);
-    while (this.holders.has(holder) && this.isMovingKeys) await pause(POLL_MS);
+  /** Resolves when the last MIGRATE has ended, or `mayWait` returns false. */
+  async waitForMoves(mayWait: () => boolean): Promise<void> {
+    while (mayWait() && this.isMovingKeys) await pause(POLL_MS);
   }
 
-  /** As `hold`, for a holder with a deadline, which asks `isMovingKeys` itself. */
-  holdNewWrites(holder: object): Promise<void> {
+  /** Pauses new writes until `release`. */
+  hold(holder: object): Promise<void> {
     this.holders.add(holder);
     this.queue = this.queue.then(() =>
       underAllLatchesSoon(this.access, () => {

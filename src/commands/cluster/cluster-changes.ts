@@ -1,5 +1,5 @@
 /** The subcommands that the cluster thread runs. Here their arguments become orders; the client waits for the reply. */
-import { BUS_PORT_DISTANCE, type BusOrder } from '../../cluster/bus-orders.ts';
+import { BUS_PORT_DISTANCE, type BusOrder, MOST_EPOCH } from '../../cluster/bus-orders.ts';
 import type { SlotRange } from '../../cluster/topology.ts';
 import { ERR, wrongFormError } from '../../command-api/errors.ts';
 import type { Session } from '../../command-api/session.ts';
@@ -103,9 +103,6 @@ export const resetOrder: OrderParser = (args) => {
   const mode = args.count === 2 ? 'soft' : wordAt(args, 2).toLowerCase();
   return mode === 'soft' || mode === 'hard' ? { name: 'reset', isHard: mode === 'hard' } : ERR.SYNTAX;
 };
-
-/** Epochs are doubles, and must be able to rise. */
-const MOST_EPOCH = 2 ** 52;
 
 export const epochOrder: OrderParser = (args) => {
   const epoch = numberAt(args, 2);

@@ -1,5 +1,6 @@
 /** The subcommands of CLUSTER for atomic slot migration. They check the syntax; the acceptor does the rest (src/net/slot-migration). */
 
+import { MOST_EPOCH } from '../../cluster/bus-orders.ts';
 import type { MigrationOrder, MigrationPlan, MigrationRequest } from '../../cluster/migration-messages.ts';
 import type { SlotRange } from '../../cluster/topology.ts';
 import { ERR } from '../../command-api/errors.ts';
@@ -15,8 +16,6 @@ import { inCluster } from './cluster-topology.ts';
 type Parser = (args: Args, session: Session) => MigrationRequest | string;
 
 const ID_LENGTH = 40;
-/** As for SET-CONFIG-EPOCH: a double must have room for all later epochs. */
-const MOST_EPOCH = 2 ** 52;
 const BAD_SLOT = 'ERR Invalid or out of range slot';
 
 const numberAt = (args: Args, at: number): number => parseLong(args.buf, args.starts[at], args.ends[at]);

@@ -58,6 +58,7 @@ export class ClusterEffects {
     const { stream, clientPause } = this.acceptor;
     stream.failover = FAILOVER.waiting;
     await clientPause.hold(this);
+    await clientPause.waitForMoves(() => stream.failover === FAILOVER.waiting);
     // these deletions go on in a pause, and the next master would keep the rest of the keys
     await this.keysDropped;
     return stream.headNow();

@@ -42,7 +42,7 @@ export class Failover {
     this.endMs = order.timeoutMs === 0 ? Number.POSITIVE_INFINITY : host.clock.steadyMs() + order.timeoutMs;
     log.line('notice', 'FAILOVER requested: writes are paused until a replica has all changes');
     stream.failover = FAILOVER.waiting;
-    await clientPause.holdNewWrites(this);
+    await clientPause.hold(this);
     this.look(order);
   }
 

@@ -32,8 +32,8 @@ export class ShutdownWait {
     this.state = 'waiting';
     stream.shutdownMs = host.clock.wallMs() + settings.number('shutdown-timeout') * 1000;
     const mayWait = () => this.state === 'waiting' && host.clock.wallMs() < stream.shutdownMs;
-    await clientPause.holdNewWrites(this);
-    while (mayWait() && clientPause.isMovingKeys) await pause(POLL_MS);
+    await clientPause.hold(this);
+    await clientPause.waitForMoves(mayWait);
     const offset = stream.headNow();
     while (mayWait() && this.lagging(offset).length > 0) {
       stream.askForAll();
