@@ -66,7 +66,7 @@ export const PERSISTENCE_SETTINGS = [
     2097152,
     1024,
     INT_MAX,
-    'While a replica loads a smaller snapshot, commands wait up to a second instead of getting LOADING.',
+    'While a replica loads a snapshot file smaller than this, commands wait up to a second instead of getting LOADING.',
     { isHidden: true, implemented: true },
   ),
   choice(

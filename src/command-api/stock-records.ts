@@ -36,7 +36,7 @@ export function mayBeForeign(name: string): boolean {
   return REWRITES.has(name);
 }
 
-/** Argument `arg` of a record is a payload of RESTORE that Redis 7.0 can read. So the record keeps its form. */
+/** True if argument `arg` of a record is a payload of RESTORE that Redis 7.0 can read. Such a record keeps its form. */
 export function isStockPayload(name: string, arg: number, firstByte: number): boolean {
   return name === 'RESTORE' && arg === PAYLOAD && firstByte <= RDB_TYPE.streamListpacks2;
 }

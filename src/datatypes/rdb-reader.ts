@@ -11,7 +11,7 @@ const MAX_STRING_BYTES = 2 ** 31 - 1;
 /** The special form of a string that is compressed with LZF. */
 const PACKED = 3;
 const PART_BYTES = 64 * 1024;
-/** It expands to 88 times as much at most. */
+/** Smaller, because LZF expands up to 88 times. */
 const PACKED_PART_BYTES = 8 * 1024;
 
 export class DamagedRdbError extends Error {

@@ -257,12 +257,13 @@ export class Executor {
     const ctx = this.ctx;
     const frame = args.ends[args.count - 1] - args.starts[0];
     const deniable = (command.flagBits & DENY_OOM) !== 0;
-    // long values that are copied already are in use, but belong to this command
+    // long values that are copied or built already are in use, but belong to this command
     if (
       deniable &&
       this.memory.maxBytes !== 0 &&
       !ctx.inScript &&
       !ctx.obeysMaster &&
+      ctx.build === null &&
       this.memory.isRefusing(-this.large.privateBytes)
     ) {
       return this.refuse(ERR.OVER_MAXMEMORY);
@@ -271,7 +272,7 @@ export class Executor {
       const refusal = this.memory.rules.refusal(command, args, ctx.db);
       if (refusal !== null) return this.refuse(refusal);
     }
-    const own = frame - this.large.privateBytes;
+    const own = frame - (ctx.build === null ? this.large.privateBytes : args.length(command.payloadArg));
     const bytes = own + SLACK_BYTES + (deniable ? EMERGENCY_BYTES : 0);
     const largest = own + LARGEST_OWN_BLOCK_BYTES;
     for (let i = 0; i < ctx.heldCount; i++) {

@@ -114,9 +114,14 @@ export function refuseByFlags(flagBits: number, facts: GateFacts, bits: number):
   return null;
 }
 
-/** This kind of load is under way, and commands do not wait for it. */
+/** True if this kind of load is under way, and commands do not wait for it. */
 function refusesFor(loadingBit: number, bits: number): boolean {
-  return (bits & (loadingBit | STATE.briefLoad)) === loadingBit;
+  return (bits & loadingBit) !== 0 && !waitsForLoad(bits);
+}
+
+/** Not during a slow script: its thread would not resume a waiting SCRIPT KILL. */
+function waitsForLoad(bits: number): boolean {
+  return (bits & (STATE.briefLoad | BUSY_BITS)) === STATE.briefLoad;
 }
 
 /** The error for commands that would show or need data which may be old, or null. */
@@ -138,10 +143,10 @@ export function unsavedError(diskErrorText: string): string {
   return UNSAVED_DISK + diskErrorText + UNSAVED_CHANGE;
 }
 
-/** Must this command wait for the end of CLIENT PAUSE or a brief load, or for snapshot memory (rule "announce before changing")? */
+/** Must this command wait for CLIENT PAUSE, a brief load, or snapshot memory? */
 export function isPaused(flagBits: number, bits: number): boolean {
   if ((bits & WAIT_BITS) === 0) return false;
-  if ((bits & (STATE.pausedAll | STATE.briefLoad)) !== 0 || (flagBits & FLAG.write) !== 0) return true;
+  if ((bits & STATE.pausedAll) !== 0 || waitsForLoad(bits) || (flagBits & FLAG.write) !== 0) return true;
   if ((flagBits & FLAG.may_replicate) === 0) return false;
   // snapshot memory delays scripts, which may write, but not PUBLISH
   return (bits & STATE.pausedWrites) !== 0 || (flagBits & FLAG.noscript) !== 0;

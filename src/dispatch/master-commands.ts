@@ -72,7 +72,7 @@ export class MasterCommands {
   private attempts = 0;
   /** Where the next command begins. */
   private pos = 0;
-  /** Steady ms. */
+  /** The end of the turn, steady ms. Infinite: the link is lost, and no further turn comes. */
   private endMs = 0;
   /** The value of the next command, if that has a long payload. */
   private build: PayloadBuild | null = null;
@@ -133,7 +133,8 @@ export class MasterCommands {
       const outcome = next > i ? DONE : this.runAlone(commands[i], args[i], input, ends[i]);
       reply.rewind(mark);
       if (outcome !== DONE) {
-        executor.latching.keepsPriority = ++this.attempts > ATTEMPTS_BEFORE_PRIORITY;
+        this.attempts++;
+        executor.latching.keepsPriority = this.wantsPriority;
         return outcome;
       }
       this.attempts = 0;
@@ -193,11 +194,15 @@ export class MasterCommands {
     return outcome;
   }
 
+  private get wantsPriority(): boolean {
+    return this.attempts > ATTEMPTS_BEFORE_PRIORITY;
+  }
+
   private call(command: Command, args: Args): number {
     const { executor, session, reply } = this.parts;
     const { server } = session;
     const mark = reply.pos;
-    const outcome = this.execute(command, args, this.attempts > ATTEMPTS_BEFORE_PRIORITY);
+    const outcome = this.execute(command, args, this.wantsPriority);
     if (outcome !== DONE) return outcome;
     session.lastCommand = command.id;
     // the pings of an idle master do not end the rest of its replica (src/net/rest.ts)
@@ -218,7 +223,8 @@ export class MasterCommands {
       command.session(session, args, reply);
     } else {
       const shard = executor.router.route(command, args, session.db);
-      if (shard >= 0 && hasLongPayload(command, args)) return this.runWithBuild(command, args, priority);
+      if (shard >= 0 && hasLongPayload(command, args) && Number.isFinite(this.endMs))
+        return this.runWithBuild(command, args);
       if (shard >= SEVERAL_SHARDS) return executor.executeWaiting(command, args, reply, session.db, false, priority);
       reply.error(routeError(shard));
     }
@@ -226,16 +232,16 @@ export class MasterCommands {
   }
 
   /** GATE: the turn is over, and the value is not complete yet. */
-  private runWithBuild(command: Command, args: Args, priority: boolean): number {
+  private runWithBuild(command: Command, args: Args): number {
     const { executor, session, reply } = this.parts;
     const build = (this.build ??= beginBuild(executor, command, args.copyOwned()));
     while (!build.isDone) {
-      if (continueBuild(executor, build, priority) === BUSY) return BUSY;
+      if (continueBuild(executor, build, this.wantsPriority) === BUSY) return BUSY;
       this.attempts = 0;
       if (session.server.steadyMs() > this.endMs) return GATE;
     }
     executor.ctx.build = build;
-    const outcome = executor.executeWaiting(command, args, reply, session.db, false, priority);
+    const outcome = executor.executeWaiting(command, args, reply, session.db, false, this.wantsPriority);
     executor.ctx.build = null;
     if (outcome === DONE) this.endBuild();
     return outcome;

@@ -11,6 +11,7 @@ import type { SlowLogClient } from '../admin/slow-log.ts';
 import type { Command } from '../command-api/command.ts';
 import type { PrivateBlocks } from '../command-api/large-values.ts';
 import type { ServerContext, Session } from '../command-api/session.ts';
+import { FLAG } from '../command-api/spec.ts';
 import type { PayloadBuild } from '../keyspace/payload-build.ts';
 import type { Forward } from '../messages/ring-messages.ts';
 import type { ReadTracking } from '../pubsub/read-tracking.ts';
@@ -88,6 +89,12 @@ export interface WaitingCommandsParts {
   dispatchAgain: (session: Session, args: Args) => void;
   /** This thread's. */
   counters: Float64Array;
+}
+
+/** The value that a command is building must not count against it, so maxmemory decides only before the first step. */
+function refuseWaiting({ command, build }: WaitingCommand, facts: GateFacts, bits: number): string | null {
+  if (build === null) return refuseByState(command, facts, bits);
+  return refuseByFlags(command.flagBits & ~FLAG.denyoom, facts, bits);
 }
 
 export class WaitingCommands {
@@ -254,7 +261,7 @@ export class WaitingCommands {
     const state = isHeld ? whileSlotWaits(bits) : bits;
     const refusal =
       transaction === null
-        ? (this.refuseUser(item) ?? refuseByState(item.command, facts, state))
+        ? (this.refuseUser(item) ?? refuseWaiting(item, facts, state))
         : refuseByFlags(flags, facts, state);
     const mustPause = refusal === null && (isHeld || isPaused(flags, bits));
     this.setThrottled(item, mustPause && (bits & STATE.snapshotFull) !== 0);

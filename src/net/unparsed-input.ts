@@ -44,7 +44,7 @@ export class UnparsedInput {
     this.forget();
   }
 
-  /** All input is used. The buffer stays for the next input, if it has at most `keptBytes`. */
+  /** All input is used. The buffer stays for the next input, unless it is lasting or longer than `keptBytes`. */
   rewind(keptBytes: number): void {
     if (this.buf !== null && (this.buf.length > keptBytes || isLasting(this.buf))) this.drop();
     else this.start = this.end = 0;
@@ -94,7 +94,7 @@ export class UnparsedInput {
     this.end += length;
   }
 
-  /** Reuses the buffer if half of it is used; else takes one of the frame's length, or of twice the size. */
+  /** Reuses the buffer if half of it is used and it is not lasting; else takes one of the frame's length, or of twice the size. */
   private makeRoom(length: number, frameBytes: number): void {
     const { buf, start, end, bytes } = this;
     const old = buf === null ? 0 : buf.length;

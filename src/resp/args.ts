@@ -107,7 +107,10 @@ export class Args {
     return rest;
   }
 
-  /** Copies the arguments with their bytes, for a command that waits or goes to another thread (rule "waiting clients own their input"). */
+  /**
+   * Arguments that stay valid, for a command that waits or goes to another thread (rule "waiting clients own their input"). A huge frame
+   * stays in its buffer (lasting-buffers.ts), so the bytes must not be changed or transferred.
+   */
   copyOwned(): Args {
     const own = new Args(Math.max(this.count, 1));
     const count = this.count;

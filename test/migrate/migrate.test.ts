@@ -1,4 +1,5 @@
 /** MIGRATE between standalone servers. MIGRATE_ELEMENTS=1000000 makes the large values larger. */
+import { randomBytes } from 'node:crypto';
 import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test } from 'vitest';
 import { type Reply, ReplyError } from '../server/reply-reader.ts';
 import type { Command, RespClient } from '../server/resp-client.ts';
@@ -288,6 +289,16 @@ async function follow(replica: RespClient, master: ServerProcess): Promise<void>
   await replica.must('REPLICAOF', HOST, master.port);
   await waitUntil('the sync', async () => String(await replica.must('INFO')).includes('master_link_status:up'));
 }
+
+test('the value that the target is building does not count against it under maxmemory', async () => {
+  const bytes = 20_000_000;
+  await here.must('SET', 'k', randomBytes(bytes));
+  const used = Number(/used_memory:(\d+)/.exec(String(await there.must('INFO', 'memory')))![1]);
+  await there.must('CONFIG', 'SET', 'maxmemory', used + 1.5 * bytes);
+  onTestFinished(async () => void (await there.must('CONFIG', 'SET', 'maxmemory', 0)));
+  await here.must(...migrate(target, 'k'));
+  expect(await there.must('STRLEN', 'k')).toBe(bytes);
+});
 
 test('FAILOVER waits for it, so the next master does not keep the key', async () => {
   await follow(atStock, source);

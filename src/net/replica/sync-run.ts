@@ -65,7 +65,7 @@ export class SyncRun {
     return new JournalControl(this.acceptor.memory.journal).policy(0) !== POLICY.none;
   }
 
-  /** From now on REPLICAOF is refused. Returns why the load cannot begin, or null. */
+  /** From now on REPLICAOF is refused, or waits. Returns why the load cannot begin, or null. */
   private async begin(): Promise<SyncFailure | null> {
     const { settings, access, stream, snapshots, host } = this.acceptor;
     if (this.hasJournal && !isClaimed(access.process, placeOf(settings))) return { problem: ELSEWHERE, cause: 'other' };
@@ -89,6 +89,7 @@ export class SyncRun {
     return bytes !== undefined && bytes < this.acceptor.settings.number('loading-process-events-interval-bytes');
   }
 
+  /** Needs no latch: while the load goes on, its other bit refuses the commands that have waited. */
   private endBriefLoad(): void {
     const { access } = this.acceptor;
     this.patience?.close();
