@@ -138,6 +138,20 @@ test('the master is a client: CLIENT LIST, MONITOR, blocked readers, CLIENT PAUS
   expect((await group.master.next()).wish).toEqual([HISTORY, String(link.offset + 1)]);
 });
 
+test('no command of the master runs after CLIENT KILL', async () => {
+  const { link, client, replica } = await group.start({ workers: 1 });
+  const { offset } = link;
+  await client.must('PING');
+  // the worker finds both sockets readable at once
+  replica.signal('SIGSTOP');
+  const killed = client.call('CLIENT', 'KILL', 'TYPE', 'master');
+  link.send([['SET', 'late', 1]]);
+  replica.signal('SIGCONT');
+  expect(await killed).toBe(1);
+  expect((await group.master.next()).wish).toEqual([HISTORY, String(offset + 1)]);
+  expect(await client.call('EXISTS', 'late')).toBe(0);
+});
+
 test('commands that fail are logged and counted, or end the server by propagation-error-behavior', async () => {
   const { link, client, replica } = await group.start({}, snapshotOf({ text: 'x' }));
   const failing: Command[] = [['NOSUCH'], ['SET', 'a'], ['INCR', 'n'], ['INCR', 'text'], ['INCR', 'n']];

@@ -54,7 +54,7 @@ export class MasterClient {
   apply(turnMs = TURN_MS): boolean {
     const { socket, worker } = this;
     worker.replication.link.noteRead(this.offset + socket.bytes);
-    const mayRun = socket.bytes > 0 && this.spentMs < turnMs && !this.waitsForDisk();
+    const mayRun = socket.bytes > 0 && this.spentMs < turnMs && !this.isKilled && !this.waitsForDisk();
     if (!mayRun) this.commands.leavePriority();
     const needsMore = mayRun && this.runTurn(turnMs);
     if (this.asked > this.toldSynced) this.reportSynced();
