@@ -12,6 +12,7 @@
  * Invariant 2: a block whose bytes are at or behind `keptFrom()` is neither reused nor changed.
  * Invariant 3: appended bytes are plain stores. The owner publishes its head by an atomic store behind them, and readers load it atomically.
  */
+import { PAGE_BYTES } from './arena-layout.ts';
 import { bufferOf, dataViewOf } from './shared-bytes.ts';
 
 /** Indexes of the words in control memory. */
@@ -145,6 +146,21 @@ export abstract class ChainAppender {
   /** Position behind the last appended byte. */
   end(): number {
     return this.offset + this.bias;
+  }
+
+  /**
+   * Writes to the unused pages that bytes [start, end) of a coming long record would get. Otherwise the system would provide them during
+   * the append, which takes many times as long as the copy. Under the owner's lock.
+   */
+  touchPages(start: number, end: number): void {
+    const { i32, f64, floorBlock, topBlock, freshCount } = this.chain;
+    const { blockBytes, segments } = this;
+    const firstKept = Math.max(Math.floor(this.keptFrom() / blockBytes), f64[floorBlock]);
+    const takenBytes = (f64[topBlock] + 1 - firstKept) * blockBytes;
+    const last = Math.min(takenBytes + end, this.blocks * blockBytes);
+    const segmentBytes = segments[0].length;
+    for (let at = Math.max(takenBytes + start, i32[freshCount] * blockBytes); at < last; at += PAGE_BYTES)
+      segments[Math.floor(at / segmentBytes)][at % segmentBytes] = 0;
   }
 
   /** Continues at `position`; what this or another thread appended behind it is overwritten. */

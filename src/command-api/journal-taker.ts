@@ -95,6 +95,10 @@ export class JournalTaker extends RecordTaker {
     if (journal.enabled && journal.backlogFull()) journal.drain();
   }
 
+  override prepare(shard: number, start: number, end: number): void {
+    if (this.wants(shard)) this.journals[shard].touchPages(start, end);
+  }
+
   override hasRoom(shard: number, bytes: number, isEstimate: boolean): boolean {
     const journal = this.journals[shard];
     return !journal.enabled || journal.reserve(this.stagedBytes(journal) + bytes, isEstimate);

@@ -62,6 +62,9 @@ export abstract class RecordTaker {
   /** Called without latches before a command waits for `isBehind`: the taker can reduce its backlog on this thread. */
   catchUp(_shard: number): void {}
 
+  /** A long record will come later. The taker can get the memory for its bytes [start, end) now. Under the latch. */
+  prepare(_shard: number, _start: number, _end: number): void {}
+
   /** Before the first change of a command: do records of `bytes` bytes fit? `isEstimate`: the records may become longer. */
   hasRoom(_shard: number, _bytes: number, _isEstimate: boolean): boolean {
     return true;

@@ -118,6 +118,11 @@ export class Records {
     for (const taker of this.takers) taker.catchUp(shard);
   }
 
+  /** Also the stream of a replica, which gets the master's command as it came. */
+  prepare(shard: number, start: number, end: number): void {
+    for (const taker of this.withStream) taker.prepare(shard, start, end);
+  }
+
   hasRoom(shard: number, bytes: number, isEstimate: boolean): boolean {
     for (const taker of this.takers) if (!taker.hasRoom(shard, bytes, isEstimate)) return false;
     return true;

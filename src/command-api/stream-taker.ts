@@ -106,6 +106,10 @@ export class StreamTaker extends RecordTaker implements RecordWriter {
     if (this.staged.count > 0) this.staged.clear();
   }
 
+  override prepare(_shard: number, start: number, end: number): void {
+    this.log.touchPages(start, end);
+  }
+
   override isBehind(): boolean {
     return this.log.holdsWrites;
   }

@@ -14,7 +14,9 @@ export function hasLongPayload({ payloadArg }: Command, args: Args): boolean {
 
 /** For a routed command that owns its arguments. */
 export function beginBuild({ ctx }: Executor, { payloadArg }: Command, args: Args): PayloadBuild {
-  return new PayloadBuild(ctx.spaces[ctx.held[0]], args.buf.subarray(args.starts[payloadArg], args.ends[payloadArg]));
+  const shard = ctx.held[0];
+  const payload = args.buf.subarray(args.starts[payloadArg], args.ends[payloadArg]);
+  return new PayloadBuild(ctx.spaces[shard], payload, (start, end) => ctx.records.prepare(shard, start, end));
 }
 
 /** For a routed command. BUSY, or GATE after a step: the command is tried again in the next event loop iteration. */

@@ -8,9 +8,12 @@ import { RdbValueReader, READ } from './rdb-value-reader.ts';
 
 /** A shorter payload is read at once. */
 export const LONG_PAYLOAD_BYTES = 64 * 1024;
-const CHECKED_BYTES_PER_STEP = 256 * 1024;
+const CHECKED_BYTES_PER_STEP = 64 * 1024;
 const READ_BYTES_PER_STEP = 8 * 1024;
 const CHECKSUM_BYTES = 8;
+
+/** Is called for each part of the payload, under the latch, to prepare the record of the command. */
+type OnPart = (start: number, end: number) => void;
 
 export class PayloadBuild {
   readonly ks: Keyspace;
@@ -24,11 +27,11 @@ export class PayloadBuild {
   private readonly steps: Generator<void, void>;
 
   /** `payload` must have passed `hasPayloadForm`, and must not change. */
-  constructor(ks: Keyspace, payload: Buffer) {
+  constructor(ks: Keyspace, payload: Buffer, onPart: OnPart) {
     this.ks = ks;
     this.reader = new RdbReader(payload, 1, payload.length - PAYLOAD_TAIL_BYTES);
     this.value = new RdbValueReader(ks);
-    this.steps = this.run(payload);
+    this.steps = this.run(payload, onPart);
   }
 
   /** Under the latch, like the other methods. */
@@ -38,11 +41,13 @@ export class PayloadBuild {
     this.isDone = this.steps.next().done === true;
   }
 
-  private *run(payload: Buffer): Generator<void, void> {
+  private *run(payload: Buffer, onPart: OnPart): Generator<void, void> {
     const crc = new Crc64();
     const end = payload.length - CHECKSUM_BYTES;
     for (let at = 0; at < end; at += CHECKED_BYTES_PER_STEP) {
-      crc.update(payload, at, Math.min(at + CHECKED_BYTES_PER_STEP, end));
+      const partEnd = Math.min(at + CHECKED_BYTES_PER_STEP, end);
+      crc.update(payload, at, partEnd);
+      onPart(at, partEnd);
       yield;
     }
     this.isWhole = crc.equals(payload, end);

@@ -92,6 +92,14 @@ export class StreamLog extends ChainAppender {
     this.moveTo(f64[head]);
   }
 
+  /** Takes the lock itself. */
+  override touchPages(start: number, end: number): void {
+    const { i32, lock } = this.words;
+    lockWord(i32, lock);
+    if (this.isOpen) super.touchPages(start, end);
+    unlockWord(i32, lock);
+  }
+
   /** Writes SELECT if the last record was in another database. */
   select(db: number): void {
     const { i32, db: word } = this.words;

@@ -290,6 +290,19 @@ async function follow(replica: RespClient, master: ServerProcess): Promise<void>
   await waitUntil('the sync', async () => String(await replica.must('INFO')).includes('master_link_status:up'));
 }
 
+test('a huge value and the writes around it are in the journal of the target', async () => {
+  await there.must('SET', '{k}huge', randomBytes(10_000_000));
+  const digest = await there.must('DEBUG', 'DIGEST-VALUE', '{k}huge');
+  let moved: Reply = null;
+  const move = there.call(...migrate(source, '{k}huge')).then((reply) => (moved = reply));
+  let count = 0;
+  while (moved === null) count = Number(await here.must('INCR', '{k}count'));
+  expect(await move).toBe('OK');
+  await here.must('DEBUG', 'LOADAOF');
+  expect(await here.must('DEBUG', 'DIGEST-VALUE', '{k}huge')).toEqual(digest);
+  expect(await here.must('GET', '{k}count')).toBe(String(count));
+});
+
 test('the value that the target is building does not count against it under maxmemory', async () => {
   const bytes = 20_000_000;
   await here.must('SET', 'k', randomBytes(bytes));

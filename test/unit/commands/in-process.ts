@@ -148,6 +148,8 @@ class RecordingJournal {
   reserve(): boolean {
     return true;
   }
+  touchPages(): void {}
+
   backlogFull(): boolean {
     return false;
   }

@@ -106,6 +106,8 @@ export class StubJournal {
   reserve(_bytes: number): boolean {
     return true;
   }
+  touchPages(): void {}
+
   backlogFull(): boolean {
     return this.full;
   }

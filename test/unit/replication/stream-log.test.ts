@@ -40,6 +40,24 @@ test('an operation that is larger than the memory succeeds, and replicas notice 
   expect(log.read(0, Buffer.alloc(10))).toBe(-1);
 });
 
+test.each([0, 1, 7, 30])('after %i records, touchPages reaches the pages of the next one and no kept byte', (count) => {
+  const memory = createReplicationMemory(1, ID, 4 * MEMORY_BYTES);
+  const bytes = Buffer.from(memory.segments[0], 0, 4 * MEMORY_BYTES).fill('-');
+  const log = new StreamLog(memory, () => {});
+  log.backlogBytes = 2 ** 20;
+  log.cut([]);
+  for (let i = 0; i < count; i++) append(log, 100_000);
+  const before = Buffer.from(bytes);
+  log.touchPages(0, MEMORY_BYTES);
+  const touched = Buffer.from(bytes);
+  append(log, MEMORY_BYTES);
+  const pages = Array.from({ length: bytes.length / 4096 }, (_, page) => page * 4096);
+  const used = (buf: Buffer) => pages.filter((at) => buf[at] === 'x'.charCodeAt(0));
+  expect(used(touched)).toEqual(used(before));
+  // the rest of the current block stays untouched
+  expect(used(bytes).filter((at) => touched[at] === '-'.charCodeAt(0)).length).toBeLessThan(memory.blockBytes / 4096);
+});
+
 test('a snapshot does not move a replica that has taken the place of the one that asked for it', () => {
   const [log] = openLog();
   const place = log.addReplica(1, '', 0, 0);
