@@ -118,7 +118,7 @@ export class Records {
     for (const taker of this.takers) taker.catchUp(shard);
   }
 
-  /** Also the stream of a replica, which gets the master's command as it came. */
+  /** Includes the stream of a replica: it takes no records, but gets the master's command. */
   prepare(shard: number, start: number, end: number): void {
     for (const taker of this.withStream) taker.prepare(shard, start, end);
   }

@@ -129,7 +129,10 @@ export class StreamTaker extends RecordTaker implements RecordWriter {
   }
 
   argText(latin1: string): void {
-    if (this.written === 0) this.mayBeForeign = mayBeForeign((this.name = latin1));
+    if (this.written === 0) {
+      this.name = latin1;
+      this.mayBeForeign = mayBeForeign(latin1);
+    }
     this.staged.out.bulkText(latin1);
     this.endArgument();
   }

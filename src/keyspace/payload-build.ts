@@ -12,7 +12,7 @@ const CHECKED_BYTES_PER_STEP = 64 * 1024;
 const READ_BYTES_PER_STEP = 8 * 1024;
 const CHECKSUM_BYTES = 8;
 
-/** Is called for each part of the payload, under the latch, to prepare the record of the command. */
+/** Prepares the record of the command for bytes [start, end) of the payload. Called under the latch. */
 type OnPart = (start: number, end: number) => void;
 
 export class PayloadBuild {
