@@ -1,5 +1,5 @@
 /**
- * Draws the chart of the README, GET and SET beside Redis, from the last results of `npm run bench`.
+ * Draws a chart of GET and SET beside Redis from the last results of `npm run bench`.
  *
  *   node bench/chart.ts        reads bench/results/compare.md, writes bench/results/speed.svg
  */
