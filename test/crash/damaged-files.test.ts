@@ -8,7 +8,7 @@ import { serverUnderTest } from '../server/server-command.ts';
 import { ServerGroup, ServerProcess } from '../server/server-process.ts';
 import { checkRecovered, NOTHING } from './crash-check.ts';
 import { type ClientHistory, readBack, runLoad } from './crash-load.ts';
-import { cutFile, describeSkein, fileBytes, flipBit, lastIncrement } from './data-files.ts';
+import { batchStarts, cutFile, describeSkein, fileBytes, flipBit, lastIncrement } from './data-files.ts';
 import { noteFaults } from './fault-tally.ts';
 
 const CUTS = Number(process.env['CRASH_CUTS'] ?? 2);
@@ -49,6 +49,8 @@ describeSkein(`damaged files (seed ${SEED})`, () => {
       const server = await withDamage(`torn-${i}`, (folder) => {
         const path = lastIncrement(folder, i % SHARDS);
         cut = FIRST_LINE + 60 + roll(fileBytes(path) - FIRST_LINE - 61);
+        // A file that ends between two batches is whole: a crash leaves such files, and there is nothing to cut.
+        if (batchStarts(path).includes(cut)) cut--;
         cutFile(path, cut);
         noteFaults('torn tails');
       });
@@ -64,6 +66,19 @@ describeSkein(`damaged files (seed ${SEED})`, () => {
       expect(again.log()).not.toMatch(/cut from/);
       expect(await readBack(again, CLIENTS)).toEqual(contents);
       await again.remove();
+    }
+  });
+
+  test('a file that ends between two batches has no torn write, and the shards come back at a consistent cut', async () => {
+    const server = await withDamage('whole', (folder) => {
+      const starts = batchStarts(lastIncrement(folder, 0));
+      cutFile(lastIncrement(folder, 0), starts[roll(starts.length)]);
+    });
+    expect(await server.ready(), server.log()).toBe(true);
+    expect(server.log()).not.toMatch(/torn write/);
+    const contents = await readBack(server, CLIENTS);
+    for (const history of histories) {
+      checkRecovered(history, contents[history.client], { shards: SHARDS, durable: NOTHING });
     }
   });
 

@@ -24,6 +24,11 @@ export function increments(folder: string, shard: number): string[] {
 
 export const fileBytes = (path: string): number => statSync(path).size;
 
+/** Returns the offsets at which the batches of a journal file begin. */
+export function batchStarts(path: string): number[] {
+  return Array.from(readFileSync(path, 'latin1').matchAll(/#SKEIN \d+ \d+ \d+ \d+ /g), ({ index }) => index);
+}
+
 export function cutFile(path: string, bytes: number): void {
   truncateSync(path, bytes);
 }
