@@ -46,9 +46,15 @@ export function exists(ctx: CommandContext, args: Args, reply: ReplyWriter): voi
   reply.integer(found);
 }
 
+/** TOUCH updates the access time also under CLIENT NO-TOUCH, because that is all it is for. */
 export function touch(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   let found = 0;
-  for (let i = 1; i < args.count; i++) if (ctx.findRead(i) !== 0) found++;
+  for (let i = 1; i < args.count; i++) {
+    const h = ctx.findPeek(i);
+    if (h === 0) continue;
+    ctx.ks.touch(h);
+    found++;
+  }
   reply.integer(found);
 }
 

@@ -11,6 +11,7 @@ import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { putStream } from './stream-add.ts';
 import { exactArgument, INVALID_ID, idArgument, isCharacterArgument } from './stream-arguments.ts';
+import { effectGroup } from './stream-effects.ts';
 import { GroupAccess, nameRefusal, noGroupError } from './stream-group-lookup.ts';
 
 const KEY = 2;
@@ -62,6 +63,12 @@ function open(ctx: CommandContext, args: Args, reply: ReplyWriter, needsGroup: b
   return false;
 }
 
+/** Returns ENTRIESREAD, at most the number of entries ever added to the stream: a group cannot have read more. */
+function cappedEntriesRead(root: number): bigint {
+  const added = access.streams.exactEntriesAdded(root);
+  return entriesRead > added ? added : entriesRead;
+}
+
 export function xgroupCreate(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   if (!parseOptions(ctx, args, true, reply)) return;
   if (makesStream ? !access.open(ctx, args, KEY, GROUP, true, reply) : !open(ctx, args, reply, false)) return;
@@ -85,7 +92,7 @@ export function xgroupCreate(ctx: CommandContext, args: Args, reply: ReplyWriter
     putStream(ctx, args, KEY, root);
   }
   const table = streams.openGroups(root);
-  streams.groups.createGroup(table, args.buf, args.starts[GROUP], args.ends[GROUP], id, entriesRead);
+  streams.groups.createGroup(table, args.buf, args.starts[GROUP], args.ends[GROUP], id, cappedEntriesRead(root));
   reply.ok();
   ctx.signalModified(KEY, STREAM_EVENT['xgroup-create']);
 }
@@ -99,7 +106,10 @@ export function xgroupSetid(ctx: CommandContext, args: Args, reply: ReplyWriter)
   else if (isCharacterArgument(args, 4, '+')) id.setMax();
   else if (id.parse(args.buf, args.starts[4], args.ends[4], false) !== ID_FORM.whole) return reply.error(INVALID_ID);
   streams.groups.setLastId(group, id);
-  streams.groups.setEntriesRead(group, entriesRead);
+  // A record restores a counter exactly. Reading after SETID, and XSETID, can leave it above the entries added.
+  const count = ctx.isRecord ? entriesRead : cappedEntriesRead(root);
+  streams.groups.setEntriesRead(group, count);
+  if (count !== entriesRead) effectGroup(ctx, args, KEY, GROUP, streams, group);
   reply.ok();
   ctx.signalModified(KEY, STREAM_EVENT['xgroup-setid']);
 }

@@ -235,6 +235,18 @@ describe('CLIENT', () => {
     expect(server.run('CLIENT', 'KILL')).toBe("-ERR wrong number of arguments for 'client|kill' command\r\n");
   });
 
+  it('TOUCH works under NO-TOUCH, also in scripts and transactions', () => {
+    const server = new InProcess();
+    const keys = ['plain', 'script', 'queued', 'read'];
+    for (const key of keys) server.run('SET', key, 'v');
+    server.run('CLIENT', 'NO-TOUCH', 'ON');
+    server.nowMs += 10_000;
+    server.run('TOUCH', 'plain');
+    server.run('EVAL', "redis.call('TOUCH', 'script') redis.call('GET', 'read')", 0);
+    for (const line of ['MULTI', 'TOUCH queued', 'GET read', 'EXEC']) server.run(...line.split(' '));
+    expect(keys.map((key) => server.run('OBJECT', 'IDLETIME', key).trim())).toEqual([':0', ':0', ':0', ':10']);
+  });
+
   it('NO-EVICT and NO-TOUCH', () => {
     const server = new InProcess();
     expect(server.run('CLIENT', 'NO-EVICT', 'on')).toBe('+OK\r\n');

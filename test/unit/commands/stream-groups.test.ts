@@ -70,15 +70,18 @@ describe('XREADGROUP', () => {
   it('journals no count that cannot be', () => {
     const server = new InProcess();
     for (const id of ['0-1', '1-0']) server.run('XADD', 's', id, 'f', 'v');
+    server.run('XSETID', 's', '1-0', 'ENTRIESADDED', '9223372036854775807');
     server.run('XGROUP', 'CREATE', 's', 'g', '0-1', 'ENTRIESREAD', '9223372036854775807');
+    server.run('XSETID', 's', '1-0', 'ENTRIESADDED', 2);
     server.effects();
     read(server, 'a', '>', 'NOACK');
     expect(server.effects().at(-1)).toBe('0 0 XGROUP SETID s g 1-0 ENTRIESREAD -1');
     server.run('XDEL', 's', '0-1', '1-0');
     server.run('XSETID', 's', '1-0', 'ENTRIESADDED', 0);
     for (const id of ['2-0', '3-0', '4-0']) server.run('XADD', 's', id, 'f', 'v');
-    server.run('XSETID', 's', '4-0', 'ENTRIESADDED', 3);
+    server.run('XSETID', 's', '4-0', 'ENTRIESADDED', '4294967295');
     server.run('XGROUP', 'SETID', 's', 'g', '4294967296-0', 'ENTRIESREAD', '4294967295');
+    server.run('XSETID', 's', '4-0', 'ENTRIESADDED', 3);
     server.run('XADD', 's', '4294967296-1', 'f', 'v');
     server.effects();
     read(server, 'a', '>', 'NOACK');
@@ -217,10 +220,34 @@ describe('XINFO', () => {
     expect(progress(server)).toEqual(['$-1', ':0']);
   });
 
+  it('caps ENTRIESREAD at the entries added, and records what it has stored', () => {
+    const server = withGroup(1);
+    server.run('XGROUP', 'DESTROY', 's', 'g');
+    server.run('XGROUP', 'CREATE', 's', 'g', '0', 'ENTRIESREAD', 50);
+    expect(progress(server)[0]).toBe(':1');
+    expect(effectsOf(server, 'XGROUP', 'SETID', 's', 'g', '0', 'ENTRIESREAD', 70)).toEqual([
+      'XGROUP SETID s g 0-0 ENTRIESREAD 1',
+    ]);
+    expect(progress(server)[0]).toBe(':1');
+    server.run('DEL', 's');
+    server.run('XGROUP', 'CREATE', 's', 'g', '0', 'MKSTREAM', 'ENTRIESREAD', 5);
+    expect(progress(server)[0]).toBe(':0');
+  });
+
+  it('replays a counter that is above the entries added as it was recorded', () => {
+    const server = new InProcess({ replays: true });
+    server.run('XADD', 's', '1-0', 'f', 'v');
+    server.run('XGROUP', 'CREATE', 's', 'g', '0');
+    server.run('XGROUP', 'SETID', 's', 'g', '1-0', 'ENTRIESREAD', 2);
+    expect(progress(server)[0]).toBe(':2');
+  });
+
   it('has a lag that is never negative, for any ENTRIESREAD, and 0 when nothing is left to deliver', () => {
     const server = withGroup(1);
     server.run('XGROUP', 'DESTROY', 's', 'g');
+    server.run('XSETID', 's', '1-0', 'ENTRIESADDED', 100);
     server.run('XGROUP', 'CREATE', 's', 'g', '$', 'ENTRIESREAD', 100);
+    server.run('XSETID', 's', '1-0', 'ENTRIESADDED', 1);
     expect(progress(server)).toEqual([':100', ':0']);
     server.run('XADD', 's', '2-0', 'f', 'v');
     server.run('XADD', 's', '3-0', 'f', 'v');
