@@ -226,7 +226,7 @@ export class Dispatcher {
     } else if ((bits & GATE_BITS) !== 0 || this.memory.isLimited) {
       const region = this.admit(session, command, args, bits);
       if (region !== HERE) return this.passOn(session, command, args, region, start);
-      this.evictor.makeRoomFor(command);
+      this.evictor.makeRoomFor(command, args, session.db);
       const refusal = refuseByState(command, this.facts, waitsForSlot ? whileSlotWaits(bits) : bits);
       if (refusal !== null) return this.replies.refuse(session, command, refusal, start);
       if (isPaused(command.flagBits, bits) && isPaused(this.flagsOf(command, args), bits)) {
@@ -385,14 +385,13 @@ export class Dispatcher {
     }
     const region = command.runsTransaction ? this.admit(session, command, args, bits) : HERE;
     if (region !== HERE) return this.passOn(session, command, args, region, start);
-    this.evictor.makeRoom();
+    this.evictor.makeRoomFor(command, args, session.db);
     const { duringMulti } = command.spec;
     const flags = command.runsTransaction ? transaction.gateFlags(command) : this.flagsOf(command, args);
     // a shutdown refuses only EXEC: a Raft follower still passes the transaction on to the leader
     let state = command.runsTransaction ? bits : bits & ~STATE.shuttingDown;
     if (waitsForSlot) state = whileSlotWaits(state);
-    // queued commands take memory
-    const refusal = refuseByFlags(duringMulti === 'ends' ? flags : flags | FLAG.denyoom, this.facts, state);
+    const refusal = refuseByFlags(flags, this.facts, state);
     if (refusal !== null) return this.replies.refuse(session, command, refusal, start);
     if (isPaused(flags, bits)) {
       this.paused.add(session, args, bits);

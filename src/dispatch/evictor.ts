@@ -6,7 +6,8 @@
  * Invariant 1: it only tries latches, and holds one at a time, for some microseconds. If they are busy, or after some time, the command goes
  *              on, and a periodic task continues. The task leaves the processor to others in between: a thread that always runs is suspended
  *              by the system at any moment, also while it holds a latch that others wait for.
- * Invariant 2: large values are freed in steps. Until they are, no further key is evicted for the same memory.
+ * Invariant 2: large values and flushed databases are freed in steps. Until they are, no key is evicted and no write is rejected. A write
+ *              that would be rejected frees them itself, for as long as that takes.
  */
 import { COUNTER } from '../admin/server-counters.ts';
 import type { Command } from '../command-api/command.ts';
@@ -16,6 +17,7 @@ import { FLAG } from '../command-api/spec.ts';
 import { CHOICE, type EvictionPolicy } from '../keyspace/eviction-policy.ts';
 import { LIFE_EVENT } from '../keyspace/key-events.ts';
 import type { Keyspace } from '../keyspace/keyspace.ts';
+import type { Args } from '../resp/args.ts';
 import { INTEREST, LOADING_BITS, PROCESS, SHARD, STATE, WAIT_BITS } from '../shard/shared-memory.ts';
 import type { Executor } from './executor.ts';
 import { KeySampler } from './key-sampler.ts';
@@ -28,6 +30,8 @@ const SPARE_SHARE = 1024;
 const STEPS = 64;
 /** Evictions until the latch is released for others, and the clock is read. */
 const EVICTIONS_PER_HOLD = 8;
+/** A write that needs memory of a busy shard tries its latch for this long. Then it runs, although the limit is exceeded. */
+const BUSY_TIMEOUT_MS = 10;
 
 // outcomes of an attempt to evict
 const EVICTED = 0;
@@ -96,9 +100,20 @@ export class Evictor {
     }
   }
 
-  /** As makeRoom, before a command of a client. Commands that only read keys are not delayed. */
-  makeRoomFor(command: Command): void {
-    if ((command.flagBits & FLAG.readonly) === 0) this.makeRoom();
+  /** As makeRoom, before a command of a client in database `db`. Commands that only read keys are not delayed. */
+  makeRoomFor(command: Command, args: Args, db: number): void {
+    if ((command.flagBits & FLAG.readonly) !== 0) return;
+    this.makeRoom();
+    if (!this.isBehind) return;
+    // The commands of a script or a transaction are checked under its latches, where it is too late to free memory.
+    const isBatch = command.isScript || command.runsTransaction;
+    if (!isBatch && (command.flagBits & FLAG.denyoom) === 0) return;
+    const { budget } = this;
+    this.freeWhile(
+      () =>
+        (!budget.canEvict && budget.isExceeded()) ||
+        (isBatch ? budget.rules.hasFullLimit() : budget.rules.fullLimit(command, args, db) !== null),
+    );
   }
 
   /** Evicts keys, if needed, until `bytes` more would fit. The caller holds no latch. */
@@ -117,7 +132,7 @@ export class Evictor {
   private evictFor(eviction: Eviction, bytes: number): void {
     const { limit, keys } = eviction;
     limit.canEvict = keys.choice !== CHOICE.none;
-    if (!limit.canEvict) return;
+    if (!limit.canEvict && !this.ctx.spaces.some((ks) => ks.hasDropped)) return;
     const began = this.steadyMs();
     const spare = Math.min(MOST_SPARE_BYTES, limit.maxBytes / SPARE_SHARE);
     this.evictUntil(eviction, bytes + spare, began + this.patienceMs);
@@ -134,8 +149,9 @@ export class Evictor {
 
   private evictUntil({ limit, keys }: Eviction, bytes: number, endMs: number): void {
     for (let evictions = 1; limit.isExceeded(bytes); evictions++) {
-      const hasFreed = this.freeDropped();
-      const outcome = hasFreed ? EVICTED : this.evictOne(keys);
+      let outcome = this.freeDropped();
+      const hasFreed = outcome === EVICTED;
+      if (outcome === NOTHING && limit.canEvict) outcome = this.evictOne(keys);
       if (outcome === NOTHING) limit.canEvict = false;
       if (outcome === NOTHING) return;
       const isPause = hasFreed || evictions % EVICTIONS_PER_HOLD === 0;
@@ -184,16 +200,30 @@ export class Evictor {
   // ---- freeing
 
   /**
-   * Frees a part of the values that were deleted before. False: there are none, or their shards are busy. Also during a snapshot: if their
+   * Frees a part of the values that were deleted before. EVICTED: it has; BUSY: their shards are; NOTHING: there are none. Also during a snapshot: if their
    * memory stayed in use until its end, all other keys would be evicted for it.
    */
-  private freeDropped(): boolean {
+  private freeDropped(): number {
+    let outcome = NOTHING;
     for (const ks of this.ctx.spaces) {
-      if (ks.values.objectsPending === 0 || !this.enter(ks.shard)) continue;
+      if (!ks.hasDropped) continue;
+      outcome = BUSY;
+      if (!this.enter(ks.shard)) continue;
       ks.freeDropped(STEPS);
-      return true;
+      return EVICTED;
     }
-    return false;
+    return outcome;
+  }
+
+  /** Frees deleted values until `isFull` returns false or none is left. Other threads get the latches in between. */
+  private freeWhile(isFull: () => boolean): void {
+    let progressMs = this.steadyMs();
+    while (isFull()) {
+      const outcome = this.freeDropped();
+      this.leave();
+      if (outcome === EVICTED) progressMs = this.steadyMs();
+      else if (outcome === NOTHING || this.steadyMs() - progressMs > BUSY_TIMEOUT_MS) return;
+    }
   }
 
   private evictOne(keys: KeySampler): number {

@@ -51,8 +51,8 @@ export class MemoryBudget implements MemoryLimit {
     return this.maxBytes !== 0 && this.usedBytes() + bytes > this.maxBytes;
   }
 
-  /** Must a command that needs memory be refused? `bytes`: to be added to what is in use. */
+  /** Must a command that needs memory be refused? Not while memory waits to be freed. `bytes`: to be added to what is in use. */
   isRefusing(bytes = 0): boolean {
-    return !this.canEvict && this.isExceeded(bytes);
+    return !this.canEvict && this.isExceeded(bytes) && !this.spaces.some((ks) => ks.hasDropped);
   }
 }

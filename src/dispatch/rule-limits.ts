@@ -65,22 +65,34 @@ export class RuleLimits {
     return false;
   }
 
-  /** The error for a command that would add to keys of a full rule whose keys cannot be evicted, or null. */
+  /** Is the limit of some rule exceeded whose keys cannot be evicted? */
+  hasFullLimit(): boolean {
+    return this.limits.some((limit) => !limit.canEvict && limit.isExceeded());
+  }
+
+  /** The error for a command that would add to keys of a full rule, or null. There is none while memory waits to be freed. */
   refusal(command: Command, args: Args, db: number): string | null {
-    if (!this.limits.some((limit) => !limit.canEvict && limit.isExceeded())) return null;
+    const limit = this.fullLimit(command, args, db);
+    if (limit === null || this.spaces.some((ks) => ks.hasDropped)) return null;
+    return `OOM command not allowed when used memory > 'memory-rule ${limit.name} ${limit.maxBytes}'.`;
+  }
+
+  /** The exceeded limit of a key that the command adds to, if the keys of its rule cannot be evicted; else null. */
+  fullLimit(command: Command, args: Args, db: number): RuleLimit | null {
+    if (!this.hasFullLimit()) return null;
     if (this.positions.length < args.count) this.positions = new Int32Array(2 * args.count);
     const { positions } = this;
     const { spec } = command;
     if (spec.findKeys !== undefined) {
       // SORT and GEORADIUS store into their last key
       const keys = keyPositions(command, args, positions);
-      return keys > 0 ? this.refusalFor(args, positions[keys - 1], db) : null;
+      return keys > 0 ? this.fullLimitOf(args, positions[keys - 1], db) : null;
     }
     for (const keySpec of spec.keys) {
       const keys = addsTo(keySpec) ? specPositions(keySpec, args, positions, 0) : 0;
       for (let i = 0; i < keys; i++) {
-        const error = this.refusalFor(args, positions[i], db);
-        if (error !== null) return error;
+        const limit = this.fullLimitOf(args, positions[i], db);
+        if (limit !== null) return limit;
       }
     }
     return null;
@@ -91,10 +103,9 @@ export class RuleLimits {
     return this.rules === null ? undefined : this.limits[this.rules.ruleOf(db, buf, start, end)];
   }
 
-  private refusalFor(args: Args, arg: number, db: number): string | null {
+  private fullLimitOf(args: Args, arg: number, db: number): RuleLimit | null {
     const limit = this.limitOf(db, args.buf, args.starts[arg], args.ends[arg]);
-    if (limit === undefined || limit.canEvict || !limit.isExceeded()) return null;
-    return `OOM command not allowed when used memory > 'memory-rule ${limit.name} ${limit.maxBytes}'.`;
+    return limit === undefined || limit.canEvict || !limit.isExceeded() ? null : limit;
   }
 }
 

@@ -190,7 +190,7 @@ export class WaitingCommands {
     const start = reply.mark();
     const kept = reply.resp;
     reply.resp = item.resp;
-    evictor.makeRoomFor(item.command);
+    evictor.makeRoomFor(item.command, item.args, item.db);
     const bits = facts.stateBits();
     const outcome = slotGate === null ? this.run(item, bits, false) : this.runInSlot(item, bits, slotGate);
     reply.resp = kept;

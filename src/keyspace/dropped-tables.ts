@@ -56,6 +56,10 @@ export class DroppedTables {
     return entries;
   }
 
+  get isEmpty(): boolean {
+    return this.roots[this.at] === 0;
+  }
+
   /** Frees up to `budget` buckets with their entries; true while there is more. */
   freeStep(budget: number): boolean {
     const tables = this.roots[this.at];

@@ -455,6 +455,11 @@ export class Keyspace extends EntryBlocks {
     return own + (large === 0 ? 0 : this.arena.blockBytes(large));
   }
 
+  /** Memory waits for `freeDropped`. These are plain reads, which need no latch. */
+  get hasDropped(): boolean {
+    return this.values.objectsPending !== 0 || !this.dropped.isEmpty || this.slots?.hasDropped === true;
+  }
+
   /** Frees up to `budget` blocks of dropped values, or buckets of dropped tables with their entries; true while there is more. */
   freeDropped(budget: number): boolean {
     this.arena.account = NO_KEY;

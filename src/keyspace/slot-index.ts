@@ -131,6 +131,11 @@ export class SlotIndex {
     roots[this.droppedRoot] = directory;
   }
 
+  /** Tables of flushed databases wait to be freed. */
+  get hasDropped(): boolean {
+    return this.roots[this.droppedRoot] !== 0;
+  }
+
   /** Frees about `budget` buckets of flushed databases; true while there is more. */
   freeStep(budget: number): boolean {
     const { roots, table } = this;

@@ -32,10 +32,17 @@ test('OOM while commands are queued, and at EXEC', async () => {
   const abort = "EXECABORT Transaction discarded because of: OOM command not allowed when used memory > 'maxmemory'.";
   expect(await client.call('EXEC')).toMatchObject({ message: expect.stringContaining(abort) });
   await client.must('MULTI');
-  expect(await client.call('GET', 'k')).toMatchObject({ message: expect.stringContaining('OOM command not allowed') });
+  expect(await client.call('SET', 'k', 'v')).toMatchObject({
+    message: expect.stringContaining('OOM command not allowed'),
+  });
   expect(await client.call('EXEC')).toMatchObject({
     message: expect.stringContaining('EXECABORT Transaction discarded because of previous errors.'),
   });
+  // A transaction that needs no memory runs, so a client can make room.
+  await client.must('MULTI');
+  await client.must('GET', 'filler');
+  await client.must('DEL', 'filler');
+  expect(await client.call('EXEC')).toEqual(['x', 1]);
   await other.must('CONFIG', 'SET', 'maxmemory', '0');
   client.close();
   other.close();

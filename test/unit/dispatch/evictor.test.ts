@@ -133,6 +133,53 @@ describe('at maxmemory', () => {
   });
 });
 
+describe('memory that waits to be freed', () => {
+  /** Returns a server whose set `large` and 2,000 small keys are far over the limit. */
+  function overLimit(limit: number): InProcess {
+    const server = limited('noeviction', { spareBytes: 64 * MIB });
+    for (let i = 0; i < 100; i++) server.run('SADD', 'large', ...Array.from({ length: 1000 }, (_, j) => `${i}:${j}`));
+    for (let i = 0; i < 2000; i++) server.run('SET', `k:${i}`, 'v');
+    server.run('CONFIG', 'SET', 'maxmemory', limit);
+    expect(server.run('SET', 'new', 'v')).toMatch(/^-OOM/);
+    return server;
+  }
+
+  test.each(['FLUSHALL SYNC', 'FLUSHDB ASYNC', 'UNLINK large', 'DEL large', 'PEXPIRE large 0', 'RENAME k:0 large'])(
+    'is freed before a write is rejected: %s',
+    (line) => {
+      const server = overLimit(2 * MIB);
+      server.run(...line.split(' '));
+      expect(server.run('SET', 'new', 'v')).toBe('+OK\r\n');
+      expect(used(server)).toBeLessThan(2 * MIB + 100_000);
+    },
+  );
+
+  test('is freed before a script or a transaction is rejected', () => {
+    for (const lines of [['MULTI', 'INCR n', 'EXEC'], ["EVAL return{redis.call('INCR','n')} 0"]]) {
+      const server = overLimit(2 * MIB);
+      server.run('FLUSHALL');
+      expect(lines.map((line) => server.run(...line.split(' '))).at(-1)).toBe('*1\r\n:1\r\n');
+    }
+  });
+
+  test('lets no write pass that finds too much in use afterwards', () => {
+    const server = overLimit(1000);
+    server.run('UNLINK', 'large');
+    expect(server.run('SET', 'new', 'v')).toMatch(/^-OOM/);
+  });
+
+  test('costs no key while its shard is busy', () => {
+    const server = overLimit(2 * MIB);
+    server.run('UNLINK', 'large');
+    const latch = server.access.latches[server.access.spaces.findIndex((ks) => ks.values.objectsPending > 0)];
+    expect(latch.tryAcquire()).toBe(true);
+    server.run('CONFIG', 'SET', 'maxmemory-policy', 'allkeys-random');
+    for (let i = 0; i < 10; i++) server.run('PING');
+    latch.release();
+    expect(exists(server, 'k', 2000)).toBe(2000);
+  });
+});
+
 /** Calls `count` for each block that is freed, and `end` for each release of a latch. */
 function observe(server: InProcess, count: () => void, end: () => void): void {
   const { access } = server;

@@ -58,6 +58,10 @@ describe('a cache and a queue on one server', () => {
     // what is taken from the queue makes room
     for (let i = 0; i < 10; i++) server.run('DEL', `queue:${i}`);
     expect(ok(write(server, 'queue', 0, 5))).toBe(true);
+    // The keys of a flushed database are freed before a write is rejected.
+    write(server, 'queue', 0, 3000);
+    server.run('FLUSHALL');
+    expect(ok(write(server, 'queue', 0, 200))).toBe(true);
   });
 
   test('a full queue can be read, moved to other keys and emptied, also by scripts', () => {
