@@ -27,6 +27,14 @@ const PATTERN_AFTER_ALL_CHANNELS =
   "Adding a pattern after the * pattern (or the 'allchannels' flag) is not valid and does not have any effect. Try 'resetchannels' to start with an empty list of channels";
 const FIRST_ARG_OF_SUBCOMMAND = 'Allowing first-arg of a subcommand is not supported';
 
+/** These bytes separate the words of a user's text, or end it. The class \s would also reject bytes of UTF-8 letters. */
+const SEPARATOR = /[ \t-\r\0]/;
+
+/** True if `latin1` can be written into a user's text without becoming several words. */
+export function isOneWord(latin1: string): boolean {
+  return !SEPARATOR.test(latin1);
+}
+
 export class Selector {
   private readonly catalog: CommandCatalog;
   /** One bit for each command id. */
@@ -149,7 +157,7 @@ export class Selector {
     if (command.parent !== null) throw new AclRuleError(FIRST_ARG_OF_SUBCOMMAND);
     if (this.catalog.hasSubcommands(command)) throw new AclRuleError(UNKNOWN);
     const firstArg = name.slice(bar + 1);
-    if (firstArg === '') throw new AclRuleError(SYNTAX);
+    if (firstArg === '' || !isOneWord(firstArg)) throw new AclRuleError(SYNTAX);
     const allowed = this.firstArgs.get(command.id) ?? [];
     if (!allowed.includes(firstArg)) this.firstArgs.set(command.id, [...allowed, firstArg]);
   }
@@ -242,6 +250,6 @@ export class Selector {
 const PREFIXES: readonly string[] = ['', '%R', '%W', ''];
 
 function patternOf(latin1: string): NamePattern {
-  if (/[\s\0]/.test(latin1)) throw new AclRuleError(SYNTAX);
+  if (!isOneWord(latin1)) throw new AclRuleError(SYNTAX);
   return new NamePattern(latin1);
 }

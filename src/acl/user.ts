@@ -5,6 +5,7 @@ import { AclRuleError, Selector } from './selector.ts';
 
 const BAD_HASH = 'The password hash must be exactly 64 characters and contain only lowercase hexadecimal characters';
 const NO_SUCH_PASSWORD = 'The password you are trying to remove from the user does not exist';
+const EARLY_PARENTHESIS = "A rule inside a selector cannot end with ')'. In a pattern, write '[)]'";
 const HASH = /^[0-9a-f]{64}$/;
 const HIDDEN = '(redacted)';
 
@@ -96,7 +97,11 @@ export class User {
 
   private addSelector(rule: string, allChannels: boolean): void {
     const selector = new Selector(this.catalog, allChannels);
-    for (const one of rule.slice(1, -1).split(' ').filter(Boolean)) selector.apply(one);
+    for (const one of rule.slice(1, -1).split(' ').filter(Boolean)) {
+      // Whoever reads the user's text would take this parenthesis for the end of the selector.
+      if (one.endsWith(')')) throw new AclRuleError(EARLY_PARENTHESIS);
+      selector.apply(one);
+    }
     this.selectors = [...this.selectors, selector];
   }
 

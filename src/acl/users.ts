@@ -13,6 +13,7 @@
 import { sparseBytes } from '../../native-free-shm/shared-bytes.ts';
 import { type LogRecord, RECORD_LOG_WORDS, SharedRecordLog } from '../../native-free-shm/shared-record-log.ts';
 import type { CommandCatalog } from './command-catalog.ts';
+import { isOneWord } from './selector.ts';
 import { type RuleProblem, User } from './user.ts';
 
 const LOG_BYTES = 1 << 28;
@@ -26,6 +27,8 @@ const SERVER_NUMBER = -1;
 /** Everything is allowed without a password, until settings or commands say otherwise. */
 const OPEN_TO_ALL = ['on', 'nopass', '~*', '&*', '+@all'];
 const NO_ROOM: RuleProblem = { rule: null, message: 'There is no room for more users' };
+const BAD_NAME: RuleProblem = { rule: null, message: "Usernames can't contain spaces or null characters" };
+const EMPTY_NAME: RuleProblem = { rule: null, message: "Usernames can't be empty" };
 
 export interface UsersMemory {
   control: SharedArrayBuffer;
@@ -143,7 +146,7 @@ export class Users {
 
   /** Can the rules be applied to a new user? */
   check({ name, rules }: UserLine): RuleProblem | null {
-    return this.newUser(name, -1).apply(rules, this.parts.opensChannels());
+    return nameError(name) ?? this.newUser(name, -1).apply(rules, this.parts.opensChannels());
   }
 
   // ---- changes. Each returns null, or a problem, and then nothing has changed.
@@ -154,7 +157,7 @@ export class Users {
       const known = this.byName.get(name);
       const user = this.newUser(name, known?.number ?? this.newNumber());
       if (known !== undefined) user.replace(known.text);
-      return user.apply(rules, this.parts.opensChannels()) ?? [recordOf(user)];
+      return nameError(name) ?? user.apply(rules, this.parts.opensChannels()) ?? [recordOf(user)];
     });
   }
 
@@ -194,6 +197,12 @@ export class Users {
     this.parts.announce();
     return hasRoom ? problem : NO_ROOM;
   }
+}
+
+/** A name must read back as the second word of a line in an ACL file. */
+function nameError(name: string): RuleProblem | null {
+  if (name === '') return EMPTY_NAME;
+  return isOneWord(name) ? null : BAD_NAME;
 }
 
 function recordOf(user: User): LogRecord {

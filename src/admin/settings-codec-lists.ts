@@ -1,7 +1,7 @@
 /** Codecs for settings with several words or letters: save points, buffer limits, addresses, event classes and so on. */
 import type { ParseContext, RewriteLine, SettingValue } from './settings-codec.ts';
 import { Refusal, WordsCodec } from './settings-codec.ts';
-import { memoryText, parseLooseInteger, parseMemory } from './settings-words.ts';
+import { joinWords, memoryText, parseLooseInteger, parseMemory } from './settings-words.ts';
 
 const WRONG_COUNT = 'wrong number of arguments';
 
@@ -131,7 +131,7 @@ export class AddressesCodec extends WordsCodec {
   }
   rewrite(value: SettingValue, defaultValue: SettingValue): RewriteLine[] {
     if (value === defaultValue) return [];
-    return [{ words: value === '' ? '""' : (value as string), force: true }];
+    return [{ words: joinWords((value as string).split(' ')), force: true }];
   }
 }
 
@@ -145,7 +145,7 @@ export class MasterCodec extends WordsCodec {
     return `${words[0]} ${port}`;
   }
   rewrite(value: SettingValue): RewriteLine[] {
-    return value === '' ? [] : [{ words: value as string, force: true }];
+    return value === '' ? [] : [{ words: joinWords((value as string).split(' ')), force: true }];
   }
 }
 

@@ -1,7 +1,7 @@
 /** Codecs for rename-command and user. */
 import type { ParseContext, RewriteLine, SettingValue } from './settings-codec.ts';
 import { Refusal, WordsCodec } from './settings-codec.ts';
-import { quoteWord, splitWords } from './settings-words.ts';
+import { joinWords, quoteWord, splitWords } from './settings-words.ts';
 
 /** After the start, the words are those of a value that was parsed already. */
 function alreadyParsed(words: string[]): string {
@@ -30,7 +30,7 @@ export function renamedCommands(value: string): [name: string, newName: string][
   return Array.from({ length: words.length / 2 }, (_, i) => [words[2 * i], words[2 * i + 1]]);
 }
 
-/** ACL users: a line for each, with its name and its rules. */
+/** ACL users: a line for each, with its name and its rules, quoted as in a configuration file. */
 export class UsersCodec extends WordsCodec {
   readonly accepts = 'a user and its rules; once for each user';
   parse(words: string[], context: ParseContext): string | Refusal {
@@ -39,14 +39,15 @@ export class UsersCodec extends WordsCodec {
     const before = context.previous as string;
     if (userLines(before).some(([name]) => name === words[0]))
       return new Refusal(`Error in user declaration '${words[0]}': Duplicate user found`);
-    return before === '' ? words.join(' ') : `${before}\n${words.join(' ')}`;
+    const line = joinWords([words[0], ...words.slice(1).filter(Boolean)]);
+    return before === '' ? line : `${before}\n${line}`;
   }
   rewrite(value: SettingValue): RewriteLine[] {
-    return userLines(value as string).map((words) => ({ words: words.join(' '), force: true }));
+    return userLines(value as string).map((words) => ({ words: joinWords(words), force: true }));
   }
 }
 
 /** Splits a value of `user` into the words of each line. */
 export function userLines(value: string): string[][] {
-  return value === '' ? [] : value.split('\n').map((line) => line.split(' ').filter(Boolean));
+  return value === '' ? [] : value.split('\n').map((line) => splitWords(line)!);
 }

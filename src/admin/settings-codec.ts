@@ -240,7 +240,8 @@ export class TextCodec extends WordsCodec {
     return problem === null ? words[0] : new Refusal(problem);
   }
   rewrite(value: SettingValue, defaultValue: SettingValue): RewriteLine[] {
-    if (value === '' && this.#emptyIsUnset) return [];
+    // Without a line the default would come back.
+    if (value === '' && this.#emptyIsUnset && defaultValue === '') return [];
     return [{ words: quoteWord(value as string), force: value !== defaultValue }];
   }
 }

@@ -105,6 +105,11 @@ export function quoteWord(word: string): string {
   return `${out}"`;
 }
 
+/** Joins words to a line that splitWords() restores. Only words that need it are quoted. */
+export function joinWords(words: readonly string[]): string {
+  return words.map((word) => (/^[!-~]+$/.test(word) && !/["']/.test(word) ? word : quoteWord(word))).join(' ');
+}
+
 /** JavaScript string to byte string. */
 export function toByteString(text: string): string {
   return Buffer.from(text, 'utf8').toString('latin1');

@@ -5,6 +5,7 @@ import { aclLine, parseAclFile } from '../acl/acl-file.ts';
 import { DEFAULT_USER, type Users } from '../acl/users.ts';
 import { userLines } from '../admin/settings-codec-security.ts';
 import type { SettingsStore } from '../admin/settings-store.ts';
+import { joinWords } from '../admin/settings-words.ts';
 import { replaceFile, systemFiles } from '../env/files.ts';
 
 const TWO_SOURCES =
@@ -68,6 +69,6 @@ export function usersAsSetting(settings: SettingsStore, users: Users): string {
   users.sync();
   return users
     .all()
-    .map((user) => `${user.name} ${user.text}`)
+    .map((user) => joinWords([user.name, ...user.text.split(' ')]))
     .join('\n');
 }

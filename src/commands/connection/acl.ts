@@ -11,8 +11,6 @@ import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { killUsers } from './client-kill.ts';
 
-const BAD_NAME = "ERR Usernames can't contain spaces or null characters";
-
 export function aclWhoami(session: Session, _args: Args, reply: ReplyWriter): void {
   reply.bulkText(session.user.name);
 }
@@ -57,7 +55,6 @@ function replySelector(selector: Selector, reply: ReplyWriter): void {
 export function aclSetuser(session: Session, args: Args, reply: ReplyWriter): void {
   const { users } = session.server;
   const name = args.text(2);
-  if (/[\s\0]/.test(name)) return reply.error(BAD_NAME);
   const rules = Array.from({ length: args.count - 3 }, (_, i) => args.text(3 + i));
   const problem = users.set(name, rules);
   if (problem === null) return applyToSubscribers(session, reply, users.find(name));

@@ -201,7 +201,7 @@ describe('loadSettings', () => {
   test('users are lines, each name once', () => {
     const text = 'user alice on >secret ~* +@all\nuser bob off "(+get ~b)"';
     expect(loadSettings(['/a'], world({ '/a': text })).values.get('user')).toBe(
-      'alice on >secret ~* +@all\nbob off (+get ~b)',
+      'alice on >secret ~* +@all\nbob off "(+get ~b)"',
     );
     const twice = refusal(['/a'], { '/a': `${text}\nuser alice off` });
     expect(twice).toContain('/a, line 3');

@@ -1,6 +1,8 @@
 import { readFileSync } from 'node:fs';
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
+import { missingFeatureOf, parseAlone } from '../../../src/admin/setting.ts';
+import { Refusal } from '../../../src/admin/settings-codec.ts';
 import { configSet } from '../../../src/admin/settings-config.ts';
 import { settingsDocument } from '../../../src/admin/settings-doc.ts';
 import { loadSettings } from '../../../src/admin/settings-parser.ts';
@@ -138,6 +140,27 @@ describe('CONFIG REWRITE', () => {
       { numRuns: 150 },
     );
   });
+
+  test('every text that a setting accepts is read back', () => {
+    const texts = ['', 'a"b', "'a", 'a\nport', 'a\0b', '\xff\\', 'a  b', '\va'];
+    const values = texts.flatMap((text) => [text, `${text} 1`, `${text} none`]);
+    const defaults = load('');
+    const unreadable: string[] = [];
+    for (const setting of SETTINGS) {
+      // `dir` is a path that the system has resolved, and the others are not written from what a client has sent.
+      if (setting.codec.kind !== 'text' || setting.fileOnly || setting.name === 'dir') continue;
+      for (const text of values) {
+        const value = parseAlone(setting, text);
+        if (value instanceof Refusal || missingFeatureOf(setting, value) !== null) continue;
+        try {
+          expect(load(rewriteConfig('', { ...defaults, [setting.name]: value }))[setting.name]).toBe(value);
+        } catch {
+          unreadable.push(`${setting.name} ${JSON.stringify(text)}`);
+        }
+      }
+    }
+    expect(unreadable).toEqual([]);
+  }, 120_000);
 });
 
 describe('skein.conf', () => {
