@@ -16,8 +16,10 @@ const SLOT_BYTES = 2048;
 const SLOT_DOUBLES = SLOT_BYTES / 8;
 const SLOT_WORDS = SLOT_BYTES / 4;
 const HEAD_BYTES = 64;
+/** An entry keeps this much of a key or channel. */
+export const MAX_OBJECT_BYTES = 512;
 /** Sizes of object, user and client. */
-const ROOMS = [512, 256, SLOT_BYTES - HEAD_BYTES - 512 - 256] as const;
+const ROOMS = [MAX_OBJECT_BYTES, 256, SLOT_BYTES - HEAD_BYTES - MAX_OBJECT_BYTES - 256] as const;
 
 const LOCK = 0;
 const ENTRIES = 1;

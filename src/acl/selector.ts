@@ -76,12 +76,16 @@ export class Selector {
     return (this.commands[id >>> 5] & (1 << (id & 31))) !== 0;
   }
 
+  hasFirstArgs(id: number): boolean {
+    return this.firstArgs.has(id);
+  }
+
   /** Is the command allowed with this first argument, although it is not in general? `firstArg` is in lower case. */
   allowsFirstArg(id: number, firstArg: string): boolean {
     return this.firstArgs.get(id)?.includes(firstArg) === true;
   }
 
-  /** `use`: the bits of KEY_USE that the command needs. */
+  /** Compares the name only: DerivedKeys.allows has the whole decision. `use`: the bits of KEY_USE that the command needs. */
   allowsKey(buf: Buffer, start: number, end: number, use: number): boolean {
     if (this.allKeys) return true;
     const { keyPatterns } = this;
@@ -92,9 +96,9 @@ export class Selector {
     return false;
   }
 
-  /** `~*` or `%R~*`: the command may read any key. */
-  get readsAllKeys(): boolean {
-    return this.allKeys || this.keyPatterns.some((one) => (one.use & KEY_USE.read) !== 0 && one.pattern.text === '*');
+  /** True if the pattern `*` allows these bits of KEY_USE, as `~*` or `%R~*` do. */
+  allowsEveryKey(use: number): boolean {
+    return this.allKeys || this.keyPatterns.some((one) => (one.use & use) === use && one.pattern.text === '*');
   }
 
   get writesSomeKeys(): boolean {

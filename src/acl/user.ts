@@ -1,7 +1,8 @@
 /** A user: may be switched off, has passwords, and one or more selectors. */
 import { createHash, timingSafeEqual } from 'node:crypto';
 import type { CommandCatalog } from './command-catalog.ts';
-import { AclRuleError, Selector } from './selector.ts';
+import { DerivedKeys } from './derived-keys.ts';
+import { AclRuleError, KEY_USE, Selector } from './selector.ts';
 
 const BAD_HASH = 'The password hash must be exactly 64 characters and contain only lowercase hexadecimal characters';
 const NO_SUCH_PASSWORD = 'The password you are trying to remove from the user does not exist';
@@ -31,10 +32,19 @@ export class User {
   selectors: readonly Selector[];
   /** Every command, key and channel is allowed: nothing needs to be checked. */
   isUnrestricted = false;
+  /** All users of a thread share it. */
+  readonly derivedKeys: DerivedKeys;
   private readonly catalog: CommandCatalog;
 
   /** A new user: switched off, without rights. `allChannels`: setting acl-pubsub-default. */
-  constructor(name: string, number: number, catalog: CommandCatalog, allChannels: boolean) {
+  constructor(
+    name: string,
+    number: number,
+    catalog: CommandCatalog,
+    allChannels: boolean,
+    derivedKeys = new DerivedKeys(),
+  ) {
+    this.derivedKeys = derivedKeys;
     this.name = name;
     this.number = number;
     this.catalog = catalog;
@@ -122,6 +132,11 @@ export class User {
     let fits = false;
     for (const hash of this.passwords) fits = timingSafeEqual(given, Buffer.from(hash, 'hex')) || fits;
     return fits;
+  }
+
+  /** True if some selector lets the user read this key, with whatever command. */
+  mayReadKey(key: Buffer): boolean {
+    return this.selectors.some((selector) => this.derivedKeys.allows(selector, key, 0, key.length, KEY_USE.read));
   }
 
   /** As ACL GETUSER shows them. */

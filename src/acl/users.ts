@@ -3,7 +3,7 @@
  * each user.
  *
  *   control   Int32: the words of the log, then the newest number of a user
- *   log       a record for each change:  set: name, "number rules" | deleted: name
+ *   log       a record for each change:  set: name, "number rules" | deleted: name | history: the pattern of a history rule
  *
  * Invariant 1: `announce` runs after each change and before the command that made it is answered. Each thread then calls `sync` before its
  *              next command.
@@ -13,13 +13,14 @@
 import { sparseBytes } from '../../native-free-shm/shared-bytes.ts';
 import { type LogRecord, RECORD_LOG_WORDS, SharedRecordLog } from '../../native-free-shm/shared-record-log.ts';
 import type { CommandCatalog } from './command-catalog.ts';
+import { DerivedKeys } from './derived-keys.ts';
 import { isOneWord } from './selector.ts';
 import { type RuleProblem, User } from './user.ts';
 
 const LOG_BYTES = 1 << 28;
 const NEWEST_NUMBER = RECORD_LOG_WORDS;
 const CONTROL_WORDS = 16;
-const RECORD = { set: 1, deleted: 2 } as const;
+const RECORD = { set: 1, deleted: 2, history: 3 } as const;
 
 export const DEFAULT_USER = 'default';
 const DEFAULT_NUMBER = 0;
@@ -62,6 +63,7 @@ export class Users {
   private readonly parts: UsersParts;
   private readonly words: Int32Array;
   private readonly log: SharedRecordLog;
+  private readonly derivedKeys = new DerivedKeys();
   private readonly byName = new Map<string, User>();
   private readonly byNumber = new Map<number, User>();
 
@@ -76,10 +78,11 @@ export class Users {
     this.log = new SharedRecordLog(this.words, parts.memory.log, {
       apply: (kind, name, body) => {
         if (kind === RECORD.set) this.readUser(name, body.toString('latin1'));
+        else if (kind === RECORD.history) this.derivedKeys.addHistoryPattern(name);
         else this.forget(name);
       },
       clear: () => this.clear(),
-      lasting: () => this.all().map(recordOf),
+      lasting: () => [...this.all().map(recordOf), ...this.derivedKeys.historyPatterns.keys().map(historyRecord)],
     });
     this.sync();
   }
@@ -111,7 +114,7 @@ export class Users {
   }
 
   private newUser(name: string, number: number): User {
-    return new User(name, number, this.parts.catalog, this.parts.opensChannels());
+    return new User(name, number, this.parts.catalog, this.parts.opensChannels(), this.derivedKeys);
   }
 
   private enter(user: User): void {
@@ -182,6 +185,11 @@ export class Users {
     });
   }
 
+  /** From now on, the histories of the keys that match these patterns of history rules have the rights of their keys. */
+  protectHistories(patterns: readonly string[]): RuleProblem | null {
+    return this.change(() => patterns.filter((one) => !this.derivedKeys.historyPatterns.has(one)).map(historyRecord));
+  }
+
   private newNumber(): number {
     return ++this.words[NEWEST_NUMBER];
   }
@@ -207,6 +215,10 @@ function nameError(name: string): RuleProblem | null {
 
 function recordOf(user: User): LogRecord {
   return { kind: RECORD.set, name: user.name, body: Buffer.from(`${user.number} ${user.text}`, 'latin1') };
+}
+
+function historyRecord(pattern: string): LogRecord {
+  return { kind: RECORD.history, name: pattern, body: null };
 }
 
 function deletion(name: string): LogRecord {

@@ -1,5 +1,5 @@
 /** Error replies that several families use, with the texts of Redis 7.2. The first word is the error code. */
-import type { Args } from '../resp/args.ts';
+import { type Args, ArgumentTooLongError } from '../resp/args.ts';
 import { RUNS } from '../scripting/script-store.ts';
 
 export const ERR = {
@@ -31,12 +31,15 @@ export function invalidExpireTime(commandName: string): string {
   return `ERR invalid expire time in '${commandName}' command`;
 }
 
+/** The error reply for an exception in the command `name`, which has changed no data. */
+export function exceptionError(name: string, error: unknown): string {
+  if (error instanceof ArgumentTooLongError) return `ERR ${error.message}`;
+  return `ERR internal error in ${name}: ${error instanceof Error ? error.message : String(error)}`;
+}
+
 /** The arity of the subcommand allows these arguments, but its handler does not. */
 export function wrongFormError(args: Args, container: string): string {
-  const name = args
-    .text(1)
-    .slice(0, 128)
-    .replace(/[\r\n]/g, ' ');
+  const name = args.textPrefix(1, 128).replace(/[\r\n]/g, ' ');
   return `ERR unknown subcommand or wrong number of arguments for '${name}'. Try ${container} HELP.`;
 }
 

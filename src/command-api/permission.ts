@@ -1,16 +1,16 @@
 /** May a user run a command with these arguments? */
 import { CommandCatalog } from '../acl/command-catalog.ts';
-import type { Selector } from '../acl/selector.ts';
+import { KEY_USE, type Selector } from '../acl/selector.ts';
 import type { User } from '../acl/user.ts';
 import { TOPIC } from '../pubsub/subscription-registry.ts';
-import type { Args } from '../resp/args.ts';
+import { type Args, MAX_TEXT_BYTES } from '../resp/args.ts';
 import { CATEGORIES, type Command, type CommandTable, keyUseOf } from './command.ts';
 import { INVALID_KEYS, keysWithSpecs, specPositions } from './command-keys.ts';
 import type { Session } from './session.ts';
 import { FLAG } from './spec.ts';
 
-/** What is not allowed. */
-export const DENIED = { command: 1, key: 2, channel: 3 } as const;
+/** What is not allowed. `unnamedKeys` are those that a command reads although its arguments do not name them, as SORT BY does. */
+export const DENIED = { command: 1, key: 2, channel: 3, unnamedKeys: 4 } as const;
 
 /** The result of `findDenial` if everything is allowed. Other results have one of DENIED, and the index of the argument that is not allowed. */
 export const ALLOWED = 0;
@@ -42,16 +42,22 @@ export function findDenial(user: User, command: Command, args: Args): number {
   const { selectors } = user;
   let closest = ALLOWED;
   for (let i = 0; i < selectors.length; i++) {
-    const denial = selectorDenial(selectors[i], command, args);
+    const denial = selectorDenial(user, selectors[i], command, args);
     if (denial === ALLOWED) return ALLOWED;
     closest = Math.max(closest, denial);
   }
   return closest;
 }
 
-/** May the user run a command that reads keys which its arguments do not name? */
-export function mayReadAllKeys(user: User, command: Command, args: Args): boolean {
-  return user.selectors.some((one) => one.readsAllKeys && selectorDenial(one, command, args) === ALLOWED);
+/** True if the user may run the command. Every path on which a command can run asks this function or `findDenial`. */
+export function mayRun(user: User, command: Command, args: Args): boolean {
+  return user.isUnrestricted || findDenial(user, command, args) === ALLOWED;
+}
+
+/** As `findDenial`, for ACL DRYRUN and redis.acl_check_cmd. As in Redis, they judge only the keys that the arguments name. */
+export function findDryRunDenial(user: User, command: Command, args: Args): number {
+  const denial = user.isUnrestricted ? ALLOWED : findDenial(user, command, args);
+  return deniedPart(denial) === DENIED.unnamedKeys ? ALLOWED : denial;
 }
 
 /** False: the user can only read. */
@@ -61,13 +67,15 @@ export function mayWriteSomeKey({ user, server }: Session): boolean {
   return user.isUnrestricted || user.selectors.some((one) => one.writesSomeKeys && hasWriteCommand(one));
 }
 
-function selectorDenial(selector: Selector, command: Command, args: Args): number {
+function selectorDenial(user: User, selector: Selector, command: Command, args: Args): number {
   if (!allowsCommand(selector, command, args)) return DENIED.command * PER_REASON;
   // a hidden subcommand (DEBUG OBJECT) has no keys of its own in Redis
   if (!selector.allowsAllKeys && command.spec.keys.length > 0 && command.aclId === command.id) {
-    const key = deniedKey(selector, command, args);
+    const key = deniedKey(user, selector, command, args);
     if (key > 0) return DENIED.key * PER_REASON + key;
   }
+  if ((command.spec.readsUnnamedKeys?.(args) ?? null) !== null && !selector.allowsEveryKey(KEY_USE.read))
+    return DENIED.unnamedKeys * PER_REASON;
   if (selector.allowsAllChannels || command.spec.channels === undefined) return ALLOWED;
   const channel = deniedChannel(selector, command, args);
   return channel > 0 ? DENIED.channel * PER_REASON + channel : ALLOWED;
@@ -78,16 +86,17 @@ function allowsCommand(selector: Selector, command: Command, args: Args): boolea
   // AUTH, HELLO, QUIT and RESET
   if ((command.flagBits & FLAG.no_auth) !== 0) return true;
   const hasOwnRights = command.parent !== null && command.aclId === command.id;
-  return !hasOwnRights && args.count > 1 && selector.allowsFirstArg(command.aclId, args.text(1).toLowerCase());
+  if (hasOwnRights || args.count < 2 || !selector.hasFirstArgs(command.aclId)) return false;
+  return args.length(1) <= MAX_TEXT_BYTES && selector.allowsFirstArg(command.aclId, args.text(1).toLowerCase());
 }
 
 /** Returns the index of the first key that is not allowed, or 0. */
-function deniedKey(selector: Selector, command: Command, args: Args): number {
+function deniedKey(user: User, selector: Selector, command: Command, args: Args): number {
   const { spec, firstKey, onlyKeyUse } = command;
-  if (onlyKeyUse >= 0) return isKeyAllowed(selector, args, firstKey, onlyKeyUse) ? 0 : firstKey;
+  if (onlyKeyUse >= 0) return isKeyAllowed(user, selector, args, firstKey, onlyKeyUse) ? 0 : firstKey;
   // the specs of MIGRATE also name arguments that are no keys
   if (spec.findKeys !== undefined && spec.keys.some(({ flags }) => flags.includes('incomplete')))
-    return deniedUnspecified(selector, command, args);
+    return deniedUnspecified(user, selector, command, args);
   const variable = spec.keyUse?.(args);
   const positions = new Int32Array(args.count);
   let denied = 0;
@@ -99,19 +108,19 @@ function deniedKey(selector: Selector, command: Command, args: Args): number {
     // the command will not run: it replies with the error
     if (count === INVALID_KEYS) return 0;
     for (let i = 0; i < count && denied === 0; i++)
-      if (!isKeyAllowed(selector, args, positions[i], use)) denied = positions[i];
+      if (!isKeyAllowed(user, selector, args, positions[i], use)) denied = positions[i];
   }
-  return denied !== 0 || spec.findKeys === undefined ? denied : deniedUnspecified(selector, command, args);
+  return denied !== 0 || spec.findKeys === undefined ? denied : deniedUnspecified(user, selector, command, args);
 }
 
 /** Checks the keys that the specs do not find. */
-function deniedUnspecified(selector: Selector, command: Command, args: Args): number {
+function deniedUnspecified(user: User, selector: Selector, command: Command, args: Args): number {
   const keys = keysWithSpecs(command, args) ?? [];
-  return keys.find(({ at, spec }) => !isKeyAllowed(selector, args, at, keyUseOf(spec.flags)))?.at ?? 0;
+  return keys.find(({ at, spec }) => !isKeyAllowed(user, selector, args, at, keyUseOf(spec.flags)))?.at ?? 0;
 }
 
-function isKeyAllowed(selector: Selector, args: Args, at: number, use: number): boolean {
-  return selector.allowsKey(args.buf, args.starts[at], args.ends[at], use);
+function isKeyAllowed(user: User, selector: Selector, args: Args, at: number, use: number): boolean {
+  return user.derivedKeys.allows(selector, args.buf, args.starts[at], args.ends[at], use);
 }
 
 function deniedChannel(selector: Selector, { spec }: Command, args: Args): number {

@@ -3,6 +3,8 @@ import { isSecretSetting } from '../admin/settings-config.ts';
 import type { Args } from '../resp/args.ts';
 import type { Command } from './command.ts';
 
+const MAX_SETTING_NAME_BYTES = 128;
+
 /** Argument 0, the name, is never secret. */
 export function isSecretArgument(command: Command, args: Args, arg: number): boolean {
   switch (command.fullName) {
@@ -13,7 +15,9 @@ export function isSecretArgument(command: Command, args: Args, arg: number): boo
     case 'migrate':
       return isBehind(args, arg, 'auth', 6, 1) || isBehind(args, arg, 'auth2', 6, 2);
     case 'config|set':
-      return arg >= 3 && arg % 2 === 1 && isSecretSetting(args.text(arg - 1).toLowerCase());
+      return (
+        arg >= 3 && arg % 2 === 1 && isSecretSetting(args.textPrefix(arg - 1, MAX_SETTING_NAME_BYTES).toLowerCase())
+      );
     case 'acl|setuser':
     case 'acl|deluser':
     case 'acl|getuser':

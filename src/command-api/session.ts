@@ -274,6 +274,13 @@ export class Session implements Listener {
     this.parked = true;
   }
 
+  /** See Listener. */
+  mayReadKey(key: Buffer): boolean {
+    // A worker whose clients only listen runs no command, which would bring its users up to date.
+    this.server.users.sync();
+    return this.user.isUnrestricted || this.user.mayReadKey(key);
+  }
+
   /** False: MULTI is already open. */
   beginMulti(): boolean {
     if (this.multi !== null) return false;

@@ -46,6 +46,8 @@ export class Transaction {
   readonly shards = new Uint8Array(MAX_SHARDS);
   /** A command was refused, so EXEC fails (EXECABORT). */
   aborted = false;
+  /** With Raft: errors by index in `commands`. The client's own node has rejected these commands, so they only keep their places. */
+  rejected: Map<number, string> | null = null;
   /** Memory of the queued commands. */
   bytes = 0;
   private readonly chunks: Buffer[] = [Buffer.allocUnsafeSlow(FIRST_CHUNK_BYTES)];
@@ -157,6 +159,7 @@ export class Transaction {
     this.used = this.wordsUsed = this.bytes = this.flagBits = 0;
     this.aborted = this.runsScripts = false;
     this.lackedFlags = 0;
+    this.rejected = null;
   }
 }
 

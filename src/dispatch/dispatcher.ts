@@ -11,6 +11,7 @@
  */
 
 import type { LatchPriority } from '../../native-free-shm/latch-priority.ts';
+import { heldByMe } from '../../native-free-shm/latch-watch.ts';
 import { COUNTER } from '../admin/server-counters.ts';
 import type { Command, CommandTable } from '../command-api/command.ts';
 import { ERR } from '../command-api/errors.ts';
@@ -24,6 +25,7 @@ import type { Args } from '../resp/args.ts';
 import type { ReplyWriter } from '../resp/reply-writer.ts';
 import { GATE_BITS, GENERATION_BITS, PROCESS_BITS, STATE } from '../shard/shared-memory.ts';
 import type { BlockedClients } from './blocked-clients.ts';
+import { reportFailure } from './command-failures.ts';
 import { ANSWERED, CommandReplies, PARKED } from './command-replies.ts';
 import type { CommandTiming } from './command-timing.ts';
 import type { Evictor } from './evictor.ts';
@@ -64,6 +66,7 @@ export const LATER = 3;
 const NOT_QUEUED = 2;
 
 const NOT_LEADER = 'CLUSTERDOWN This node does not lead the region';
+const CHANGES = COUNTER.changes;
 const COMMANDS_PROCESSED = COUNTER.commandsProcessed;
 const SINGLE_SHARD_COMMANDS = COUNTER.singleShardCommands;
 const OWNER_COMMANDS = COUNTER.ownerCommands;
@@ -187,6 +190,28 @@ export class Dispatcher {
 
   /** The same where the command has been looked up. `command` null: it is unknown. */
   dispatchCommand(session: Session, command: Command | null, args: Args): number {
+    const start = this.reply.pos;
+    const changes = this.counters[CHANGES];
+    try {
+      return this.checkAndRun(session, command, args);
+    } catch (error) {
+      // An error reply would deny a change that has begun or is done (rule "half a change ends the process").
+      if (this.counters[CHANGES] !== changes || heldByMe(this.executor.latching.latches) >= 0) throw error;
+      return this.answerFailure(session, command, error, start);
+    }
+  }
+
+  /** Answers a command that has thrown `error` without changing data. Its reply so far begins at `start`. */
+  private answerFailure(session: Session, command: Command | null, error: unknown, start: number): number {
+    const text = reportFailure(session, command, error);
+    this.executor.batch.written.takeBack(this.reply, start);
+    if (!session.parked && session.relayed?.isBusy !== true) return this.replies.refuse(session, command, text, start);
+    // Another thread or node may still answer, so the client could not tell which reply belongs to which command.
+    session.peer?.close();
+    return PARKED;
+  }
+
+  private checkAndRun(session: Session, command: Command | null, args: Args): number {
     const reply = this.reply;
     const start = reply.pos;
     const bits = this.facts.stateBits();
@@ -341,9 +366,15 @@ export class Dispatcher {
     if (mayRun && (command.spec.duringScript !== true || session.watched.length > 0)) return LATER;
     const { ctx } = this.executor;
     const running = ctx.session;
-    const outcome = this.dispatchCommand(session, command, args);
-    ctx.session = running;
-    return outcome;
+    const start = this.reply.pos;
+    try {
+      return this.checkAndRun(session, command, args);
+    } catch (error) {
+      // The latches that this thread holds are those of the script, and no command that runs now changes data.
+      return this.answerFailure(session, command, error, start);
+    } finally {
+      ctx.session = running;
+    }
   }
 
   /** The flags of a command; for a script, changed by its shebang line. */

@@ -15,7 +15,7 @@
 import type { HalfSipHash } from '../../native-free-shm/half-siphash.ts';
 import type { Command, CommandTable } from '../command-api/command.ts';
 import type { CommandContext } from '../command-api/command-context.ts';
-import { ERR } from '../command-api/errors.ts';
+import { ERR, exceptionError } from '../command-api/errors.ts';
 import { KeyVersions } from '../command-api/key-versions.ts';
 import type { LargeValues } from '../command-api/large-values.ts';
 import { FLAG } from '../command-api/spec.ts';
@@ -297,8 +297,7 @@ export class Executor {
 
   private answerFailure(error: unknown, reply: ReplyWriter, start: number, command: Command): void {
     reply.rewind(start);
-    const text = error instanceof Error ? error.message : String(error);
-    reply.error(`ERR internal error in ${command.fullName}: ${text}`);
+    reply.error(exceptionError(command.fullName, error));
   }
 
   // ---- notification of changed and read keys

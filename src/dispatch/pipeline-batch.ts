@@ -19,7 +19,7 @@ import type { CommandStats } from '../admin/command-stats.ts';
 import { COUNTER } from '../admin/server-counters.ts';
 import type { Command } from '../command-api/command.ts';
 import type { CommandContext } from '../command-api/command-context.ts';
-import { ALLOWED, findDenial } from '../command-api/permission.ts';
+import { mayRun } from '../command-api/permission.ts';
 import { LINK_STATE } from '../command-api/relayed.ts';
 import { REPLY_MODE } from '../command-api/reply-mode.ts';
 import { ASKING, type Session } from '../command-api/session.ts';
@@ -205,7 +205,7 @@ export class PipelineBatch {
   /** What is not allowed is left to the dispatcher, which refuses it. */
   private isAllowed(session: Session, command: Command, args: Args): boolean {
     if (this.slotGate !== null && !this.slotGate.isFree(session, command, args.keySlot)) return false;
-    return this.restricted === null || findDenial(this.restricted, command, args) === ALLOWED;
+    return this.restricted === null || mayRun(this.restricted, command, args);
   }
 
   /** Can this command be part of a batch? */

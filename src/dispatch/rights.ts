@@ -1,15 +1,8 @@
 /** Refuses commands that the user of a client may not run. Only for restricted users (User.isUnrestricted). */
+import { MAX_OBJECT_BYTES } from '../acl/acl-log.ts';
 import type { User } from '../acl/user.ts';
 import type { Command } from '../command-api/command.ts';
-import {
-  ALLOWED,
-  DENIED,
-  denialText,
-  deniedArgument,
-  deniedPart,
-  findDenial,
-  mayReadAllKeys,
-} from '../command-api/permission.ts';
+import { ALLOWED, DENIED, denialText, deniedArgument, deniedPart, findDenial } from '../command-api/permission.ts';
 import { noteRefusal } from '../command-api/refusals.ts';
 import type { Session } from '../command-api/session.ts';
 import type { Args } from '../resp/args.ts';
@@ -50,24 +43,27 @@ export function refuseInExec(session: Session, command: Command, args: Args): st
 /** For a client of another thread, which writes it into ACL LOG. */
 export function refuseRemotely(user: User, command: Command, args: Args): string | null {
   const denial = findDenial(user, command, args);
-  return denial === ALLOWED ? refuseUnnamedKeys(user, command, args) : NO_PERMISSION(user, command, denial);
+  return denial === ALLOWED ? null : (unnamedKeysError(command, args, denial) ?? NO_PERMISSION(user, command, denial));
 }
 
 function refuse(session: Session, command: Command, args: Args, inScript: boolean, wording: Wording): string | null {
   const { user } = session;
   const denial = findDenial(user, command, args);
-  if (denial === ALLOWED) return refuseUnnamedKeys(user, command, args);
+  if (denial === ALLOWED) return null;
+  const ownError = unnamedKeysError(command, args, denial);
+  if (ownError !== null) return ownError;
   note(session, command, args, denial, inScript);
   return wording(user, command, denial);
 }
 
-function refuseUnnamedKeys(user: User, command: Command, args: Args): string | null {
-  const error = command.spec.readsUnnamedKeys?.(args) ?? null;
-  return error === null || mayReadAllKeys(user, command, args) ? null : error;
+/** As in Redis, the command words this error itself, and ACL LOG does not show it. */
+function unnamedKeysError(command: Command, args: Args, denial: number): string | null {
+  return deniedPart(denial) === DENIED.unnamedKeys ? command.spec.readsUnnamedKeys!(args) : null;
 }
 
 function note(session: Session, command: Command, args: Args, denial: number, inScript: boolean): void {
   const part = deniedPart(denial);
-  if (part === DENIED.command) noteRefusal(session, 'command', command.shownName, inScript);
-  else noteRefusal(session, part === DENIED.key ? 'key' : 'channel', args.text(deniedArgument(denial)), inScript);
+  if (part === DENIED.command) return noteRefusal(session, 'command', command.shownName, inScript);
+  const name = args.textPrefix(deniedArgument(denial), MAX_OBJECT_BYTES);
+  noteRefusal(session, part === DENIED.key ? 'key' : 'channel', name, inScript);
 }

@@ -22,9 +22,11 @@ export function flagsWithScript(runtime: ScriptRuntime, command: Command, args: 
 
 /** Undefined: the script declares no flags, or does not exist. */
 function declaresNoWrites(runtime: ScriptRuntime, name: string, args: Args): boolean | undefined {
-  if (name === 'fcall') return runtime.findFunction(args.text(1))?.flags.includes(NO_WRITES);
+  if (name === 'fcall') return runtime.findFunction(args.textPrefix(1))?.flags.includes(NO_WRITES);
   const source =
-    name === 'evalsha' ? runtime.sourceOf(args.text(1).toLowerCase()) : args.buf.subarray(args.starts[1], args.ends[1]);
+    name === 'evalsha'
+      ? runtime.sourceOf(args.textPrefix(1).toLowerCase())
+      : args.buf.subarray(args.starts[1], args.ends[1]);
   if (source === undefined) return undefined;
   const header = scriptHeader(source);
   return typeof header !== 'string' && header.exists ? header.flags.has(NO_WRITES) : undefined;

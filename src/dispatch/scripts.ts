@@ -14,7 +14,7 @@
 import { UndoLog } from '../../native-free-shm/undo-log.ts';
 import { COUNTER } from '../admin/server-counters.ts';
 import type { Command } from '../command-api/command.ts';
-import { ALLOWED, findDenial } from '../command-api/permission.ts';
+import { ALLOWED, findDryRunDenial } from '../command-api/permission.ts';
 import type { ServerContext, Session } from '../command-api/session.ts';
 import { FLAG } from '../command-api/spec.ts';
 import { slotOf } from '../keyspace/slot.ts';
@@ -29,6 +29,7 @@ import { RUNS } from '../scripting/script-store.ts';
 import { BUSY_BITS } from '../shard/shared-memory.ts';
 import { type AtomicBatch, NEED_MORE } from './atomic-batch.ts';
 import { countCall } from './call-statistics.ts';
+import { runNestedSessionCommand } from './command-failures.ts';
 import type { CommandTiming } from './command-timing.ts';
 import { DONE, type Executor } from './executor.ts';
 import { type GateFacts, refuseByFlags, refuseStale } from './gate.ts';
@@ -228,7 +229,7 @@ export class Scripts implements ScriptHost {
 
   private resolve(command: Command, args: Args): Called | string {
     const { isFunction, isSha, readsOnly } = (this.forms[command.id] ??= formOf(command));
-    if (isFunction && this.runtime.findFunction(args.text(1)) === undefined) return NO_SUCH_FUNCTION;
+    if (isFunction && this.runtime.findFunction(args.textPrefix(1)) === undefined) return NO_SUCH_FUNCTION;
     if (isSha && args.length(1) !== SHA_DIGITS) return NO_SUCH_SCRIPT;
     const keys = parseLong(args.buf, args.starts[2], args.ends[2]);
     if (Number.isNaN(keys)) return isFunction ? BAD_KEYS : BAD_NUMBER;
@@ -268,7 +269,7 @@ export class Scripts implements ScriptHost {
   }
 
   private resolveFunction(args: Args, keys: number, readsOnly: boolean): Called | string {
-    const known = this.runtime.findFunction(args.text(1));
+    const known = this.runtime.findFunction(args.textPrefix(1));
     if (known === undefined) return NO_SUCH_FUNCTION;
     return this.checkFlags({ name: known.name, isFunction: true, keys, flags: new Set(known.flags), readsOnly });
   }
@@ -394,7 +395,7 @@ export class Scripts implements ScriptHost {
     if (command.session !== null) {
       // a published message cannot be undone
       if (this.undoable && (command.flagBits & FLAG.may_replicate) !== 0) return this.startAgain();
-      command.session(session, args, reply);
+      runNestedSessionCommand(session, command, args, reply);
     } else if (!this.runData(command, args, reply)) return this.startAgain();
     if (began !== 0) timing.endNested(command, began);
     countCall(this.server, command, reply, start, false);
@@ -498,7 +499,7 @@ export class Scripts implements ScriptHost {
   /** Publishes name and arguments of the running script, for FUNCTION STATS. */
   describe(): void {
     const args = this.calledArgs!;
-    const words = Array.from({ length: args.count }, (_, i) => args.text(i));
+    const words = Array.from({ length: args.count }, (_, i) => args.textPrefix(i));
     this.runtime.store.describe(this.server.thread, this.runningName, words);
   }
 
@@ -511,7 +512,7 @@ export class Scripts implements ScriptHost {
     if (command === null || command.isContainer) return null;
     const user = this.session?.user;
     // a library that is being loaded has no user
-    return user === undefined || user.isUnrestricted || findDenial(user, command, args) === ALLOWED;
+    return user === undefined || findDryRunDenial(user, command, args) === ALLOWED;
   }
 
   // ---- undo

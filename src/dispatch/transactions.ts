@@ -20,6 +20,7 @@ import { Args } from '../resp/args.ts';
 import type { ReplyWriter } from '../resp/reply-writer.ts';
 import { AtomicBatch } from './atomic-batch.ts';
 import { countCall } from './call-statistics.ts';
+import { runNestedSessionCommand } from './command-failures.ts';
 import type { CommandTiming } from './command-timing.ts';
 import { UNKNOWN_OUTCOME, WIDE_WRITE } from './data-replies.ts';
 import { DONE, type Executor } from './executor.ts';
@@ -214,7 +215,9 @@ export class Transactions {
       session.parked = false;
       const start = reply.pos;
       at = transaction.load(at, args);
-      const hasRun = this.runCommand(session, commands[i], args);
+      const rejection = transaction.rejected?.get(i);
+      if (rejection !== undefined) reply.error(rejection);
+      const hasRun = rejection === undefined && this.runCommand(session, commands[i], args);
       if (session.parked && reply.pos === start)
         this.gaps.push({ position: start, isOfMigrate: commands[i].fullName === 'migrate', answer: null });
       if (hasRun && this.hasChanged(commands[i])) this.changed.push(i);
@@ -250,7 +253,7 @@ export class Transactions {
     } else if (command.isScript) {
       this.scripts!.runInside(session, command, args, reply);
     } else if (command.session !== null) {
-      command.session(session, args, reply);
+      runNestedSessionCommand(session, command, args, reply);
       // CLIENT TRACKING and CACHING affect the next commands
       pushes.reads.begin(session, session.tracks);
     } else if (atomicBatch.runNested(command, args, reply, session.db, session.noTouch) !== DONE) {

@@ -7,7 +7,7 @@
  */
 import { performance } from 'node:perf_hooks';
 import type { Clock } from '../env/clock.ts';
-import type { Host, ProcessEvents, Timer } from '../env/host.ts';
+import { type Host, type ProcessEvents, ServerEndedError, type Timer } from '../env/host.ts';
 
 // a test may replace the global ones (fake timers), but the server has to go on
 const { setTimeout, clearTimeout, setImmediate } = globalThis;
@@ -18,7 +18,7 @@ const steadyNow = performance.now.bind(performance);
 const WEIGHT_BYTES = 4 * 2 ** 20;
 
 /** Thrown by `exit` to leave the functions that are running. */
-const ENDED = new Error('the server has ended');
+const ENDED = new ServerEndedError('the server has ended');
 
 interface Waiting extends Timer {
   /** Steady ms of the server. */

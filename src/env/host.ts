@@ -18,6 +18,9 @@ export interface ProcessEvents {
 /** `close` takes the call back. */
 export type Timer = Pick<NodeJS.Timeout, 'close' | 'unref'>;
 
+/** Thrown by the `exit` of a server whose process goes on, to leave the running functions. Whoever catches it must throw it again. */
+export class ServerEndedError extends Error {}
+
 export interface Host {
   /** Address space for the data of a shard; Infinity: as the machine's memory allows. */
   readonly mostShardBytes: number;

@@ -41,7 +41,7 @@ class EventStream implements ReplyTaker {
     }
     if (!this.hasBegun) this.begin();
     if (response.write(events.map(eventText).join(''))) return true;
-    if (this.kept === 0) response.once('drain', () => this.continue());
+    if (this.kept === 0) response.once('drain', () => this.exchange.attempt(() => this.continue()));
     this.kept += end - start;
     return false;
   }

@@ -75,7 +75,7 @@ export class RestAnswer implements ReplyTaker {
     this.text = '';
     if (response.write(text)) return true;
     this.isFull = true;
-    response.once('drain', () => this.continue());
+    response.once('drain', () => this.exchange.attempt(() => this.continue()));
     return false;
   }
 

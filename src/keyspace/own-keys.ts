@@ -1,8 +1,11 @@
 /** Names of the keys that the server writes by itself: sessions of CLIENT ONCE, histories, and markers of slots. All texts are latin1. */
+import { MAX_KEY_BYTES } from './entry.ts';
 import { SLOTS, slotOf } from './slot.ts';
 
 const SESSION_PREFIX = 'skein:once:';
 const MARKER_PREFIX = 'skein:slot-copy:';
+const OPENING_BRACE = 123;
+const CLOSING_BRACE = 125;
 const HISTORY_NAME = /^\{[^}]+\}:history(:|$)/;
 const HASH_TAG = /^[^{]*\{([^}]+)\}/;
 
@@ -46,8 +49,16 @@ export function keyOfHistory(name: string): string | null {
   return historyKey(Buffer.from(key, 'latin1'), 0, key.length).toString('latin1') === name ? key : null;
 }
 
+/** False for nearly all other names, without making a string. */
+export function mayBeHistoryKey(buf: Buffer, start: number, end: number): boolean {
+  if (buf[start] !== OPENING_BRACE || end - start > MAX_KEY_BYTES) return false;
+  let at = start;
+  while (at < end && buf[at] !== CLOSING_BRACE) at++;
+  return beginsWith('}:history', buf, at, end);
+}
+
 export function isHistoryKey(buf: Buffer, start: number, end: number): boolean {
-  return buf[start] === 123 && HISTORY_NAME.test(buf.toString('latin1', start, end));
+  return mayBeHistoryKey(buf, start, end) && HISTORY_NAME.test(buf.toString('latin1', start, end));
 }
 
 /** By slot: the lowest positive number whose text is in it; 0: not found yet. */

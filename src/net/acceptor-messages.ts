@@ -1,11 +1,13 @@
 /** What the acceptor does for workers: a handler for each message of `FromWorker`. */
 
+import { heldByMe } from '../../native-free-shm/latch-watch.ts';
 import { failed } from '../admin/settings-config.ts';
 import { ERR } from '../command-api/errors.ts';
 import { reloadJournals } from '../data-set/journal-reload.ts';
 import type { FromWorker } from '../messages/thread-messages.ts';
 import { LOADING_BITS } from '../shard/shared-memory.ts';
 import type { Acceptor } from './acceptor.ts';
+import { answeringFailures } from './acceptor-failures.ts';
 import type { MessageHandlers } from './message-handlers.ts';
 import { SyncRun } from './replica/sync-run.ts';
 import { CANNOT_LOAD } from './startup.ts';
@@ -24,7 +26,7 @@ export function acceptorHandlers(acceptor: Acceptor): MessageHandlers<FromWorker
     ({ worker, session }: Asker) =>
     (reply: string): void =>
       supervisor.send(worker, { kind: 'answer', session, reply });
-  return {
+  const handlers: MessageHandlers<FromWorker> = {
     'load-failed': ({ message }) => startup.fatal(`${CANNOT_LOAD}: ${message}`),
     log: ({ level, text }) => log.line(level, text),
     'load-report': ({ worker, report }) => acceptor.router.noteReport(worker, report),
@@ -84,6 +86,11 @@ export function acceptorHandlers(acceptor: Acceptor): MessageHandlers<FromWorker
     },
     ...{ listening: ignore, 'listen-failed': ignore, quiet: ignore, 'subscriptions-checked': ignore, stopped: ignore },
   };
+  return answeringFailures(handlers, {
+    holdsLatch: () => heldByMe(acceptor.access.latches) >= 0,
+    warn: (text) => log.line('warning', text),
+    answer: (request, reply) => answer(request)(reply),
+  });
 }
 
 /** Listens as the settings say. Returns the reply of CONFIG SET. */

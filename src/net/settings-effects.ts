@@ -25,7 +25,7 @@ import { hasFewReplicas } from './master/good-replicas.ts';
 import { switchRole } from './replica/role-switch.ts';
 import { TLS_MATERIAL } from './tls-material.ts';
 import { TLS_REFUSED, type TlsStore, updateTls } from './tls-store.ts';
-import { setDefaultPassword } from './user-settings.ts';
+import { protectHistories, setDefaultPassword } from './user-settings.ts';
 
 /** A rewrite of the journal must end within 20 s. */
 const RETRY_MS = 2;
@@ -75,7 +75,9 @@ const EFFECTS: Readonly<Record<string, (targets: SettingsTargets) => string | nu
       ? 'with Raft the first member has fixed the rules'
       : switchRules({ access, memory: journalMemory }, settings.text('durability-rule')),
   'maxmemory-policy': ({ settings }) => usageConflict(settings),
-  'history-rule': ({ settings, access, host }) => {
+  'history-rule': ({ settings, access, host, users }) => {
+    const error = protectHistories(settings, users);
+    if (error !== null) return error;
     underAllLatches(access, () => setHistoryRules(access.process, settings.text('history-rule'), host.clock.wallMs()));
     return null;
   },

@@ -1,9 +1,10 @@
 /** The lines of MONITOR: `+seconds.micros [db address] "argument" …`. */
 import type { Args } from '../resp/args.ts';
-import { ReplyWriter } from '../resp/reply-writer.ts';
 import { EVENT, type EventLog } from './event-log.ts';
 
-const REDACTED = '"(redacted)"';
+const REDACTED = '(redacted)';
+const SPACE = 32;
+const QUOTE = 34;
 const ESCAPES: Record<number, string> = {
   7: '\\a',
   8: '\\b',
@@ -20,13 +21,21 @@ const SHOWN: readonly string[] = Array.from({ length: 256 }, (_, byte) => {
   return byte >= 32 && byte < 127 ? String.fromCharCode(byte) : `\\x${byte.toString(16).padStart(2, '0')}`;
 });
 
-function quoted(args: Args, arg: number): string {
-  let text = '"';
-  for (let i = args.starts[arg]; i < args.ends[arg]; i++) text += SHOWN[args.buf[i]];
-  return `${text}"`;
+/** The bytes of an argument between its quotes. */
+function shownBytes({ buf, starts, ends }: Args, arg: number): number {
+  let bytes = 0;
+  for (let i = starts[arg]; i < ends[arg]; i++) bytes += SHOWN[buf[i]].length;
+  return bytes;
 }
 
-const line = new ReplyWriter(1024);
+/** Writes what stands between the quotes to `line` at `offset`, and returns the offset behind it. */
+function writeShown({ buf, starts, ends }: Args, arg: number, line: Buffer, offset: number): number {
+  for (let i = starts[arg]; i < ends[arg]; i++) {
+    const shown = SHOWN[buf[i]];
+    for (let k = 0; k < shown.length; k++) line[offset++] = shown.charCodeAt(k);
+  }
+  return offset;
+}
 
 /** Appends the line for a command, unless it is too long for the log. `origin`: address of the client, or 'lua'. */
 export function appendMonitorLine(
@@ -38,9 +47,22 @@ export function appendMonitorLine(
   isSecret: (arg: number) => boolean,
 ): void {
   const seconds = Math.floor(micros / 1_000_000);
-  let text = `${seconds}.${String(micros - seconds * 1_000_000).padStart(6, '0')} [${db} ${origin}]`;
-  for (let arg = 0; arg < args.count; arg++) text += ` ${isSecret(arg) ? REDACTED : quoted(args, arg)}`;
-  line.rewind(0);
-  line.simple(text);
-  if (line.pos <= log.maxBytes) log.append(EVENT.monitor, -1, 0, 0, line.buf, 0, line.pos);
+  const head = `+${seconds}.${String(micros - seconds * 1_000_000).padStart(6, '0')} [${db} ${origin.replace(/[\r\n]/g, ' ')}]`;
+  // The length is known before anything is allocated: as a string, the line of a long value would exhaust the heap.
+  let bytes = head.length + '\r\n'.length;
+  for (let arg = 0; arg < args.count; arg++) {
+    if (!isSecret(arg) && args.length(arg) > log.maxBytes) return;
+    bytes += ' ""'.length + (isSecret(arg) ? REDACTED.length : shownBytes(args, arg));
+    if (bytes > log.maxBytes) return;
+  }
+  const line = Buffer.allocUnsafe(bytes);
+  let offset = line.write(head, 'latin1');
+  for (let arg = 0; arg < args.count; arg++) {
+    line[offset++] = SPACE;
+    line[offset++] = QUOTE;
+    offset = isSecret(arg) ? offset + line.write(REDACTED, offset) : writeShown(args, arg, line, offset);
+    line[offset++] = QUOTE;
+  }
+  line.write('\r\n', offset);
+  log.append(EVENT.monitor, -1, 0, 0, line, 0, bytes);
 }

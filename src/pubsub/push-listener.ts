@@ -50,4 +50,6 @@ export interface Listener {
   subscriptions: Subscriptions | null;
   isSubscriber: boolean;
   isMonitor: boolean;
+  /** True if the client's user may read this key now. */
+  mayReadKey(key: Buffer): boolean;
 }

@@ -205,7 +205,7 @@ export class TrackingClients {
     const state = this.states.get(listener);
     // the client is disconnecting
     if (state === undefined) return;
-    const changes = state.noLoop ? all.filter((change) => change.by !== listener.record) : all;
+    const changes = all.filter(({ key, by }) => !(state.noLoop && by === listener.record) && listener.mayReadKey(key));
     const keys = new Map(changes.map((change) => [change.key.toString('latin1'), change]));
     if (keys.size === 0) return;
     const { list } = this;

@@ -17,6 +17,19 @@ const FIRST_CAPACITY = 64;
 const KEPT_CAPACITY = 64 * 1024;
 const NO_BYTES = Buffer.alloc(0);
 
+/**
+ * The longest argument that becomes a string; every key fits. V8 has no strings of 512 MiB, and far shorter ones can exhaust a thread's
+ * heap when they are joined or changed, which no `catch` survives.
+ */
+export const MAX_TEXT_BYTES = 16 * 1024 * 1024;
+
+/** An argument that must be a name, an option or a number is longer than MAX_TEXT_BYTES. */
+export class ArgumentTooLongError extends RangeError {
+  constructor() {
+    super(`argument is too long: only values can have more than ${MAX_TEXT_BYTES} bytes`);
+  }
+}
+
 export class Args {
   buf: Buffer = NO_BYTES;
   count = 0;
@@ -61,9 +74,15 @@ export class Args {
     return this.ends[i] - this.starts[i];
   }
 
-  /** Argument i as a latin1 string, one character per byte. Cold. */
+  /** Argument i as a latin1 string, one character per byte. Cold. Throws ArgumentTooLongError beyond MAX_TEXT_BYTES. */
   text(i: number): string {
+    if (this.length(i) > MAX_TEXT_BYTES) throw new ArgumentTooLongError();
     return this.buf.toString('latin1', this.starts[i], this.ends[i]);
+  }
+
+  /** As `text`, but a long argument is cut after `maxBytes`. For logs, and for look-ups that must not throw. */
+  textPrefix(i: number, maxBytes: number = MAX_TEXT_BYTES): string {
+    return this.buf.toString('latin1', this.starts[i], Math.min(this.ends[i], this.starts[i] + maxBytes));
   }
 
   /** Compares argument i with a word in lower case. The case of ASCII letters in the argument does not matter. */
@@ -131,8 +150,17 @@ export class Args {
 
   /** A copy in which argument i has another text (latin1). */
   replaced(i: number, text: string): Args {
-    const texts = Array.from({ length: this.count }, (_, k) => (k === i ? text : this.text(k)));
-    return Args.of(...texts);
+    const parts = Array.from({ length: this.count }, (_, k) =>
+      k === i ? Buffer.from(text, 'latin1') : this.buf.subarray(this.starts[k], this.ends[k]),
+    );
+    const copy = new Args(this.count);
+    copy.buf = Buffer.concat(parts);
+    copy.count = this.count;
+    for (let k = 0, at = 0; k < parts.length; k++) {
+      copy.starts[k] = at;
+      copy.ends[k] = at += parts[k].length;
+    }
+    return copy;
   }
 
   /** Makes arguments from texts (latin1). */

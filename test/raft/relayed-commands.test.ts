@@ -2,6 +2,7 @@
 
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from 'vitest';
 import { proofOf, STEP } from '../../src/net/relay/link-protocol.ts';
+import { MAX_TEXT_BYTES } from '../../src/resp/args.ts';
 import { freePort } from '../server/free-port.ts';
 import { ReplyError } from '../server/reply-reader.ts';
 import { type Command, frame, type RespClient } from '../server/resp-client.ts';
@@ -262,4 +263,21 @@ test('raft-redirect moved names the slot and the leader', async () => {
     [],
   ]);
   expect(replies).toEqual([moved, 'OK', 'QUEUED', moved, 0, [[0, 16383, ...servers]]]);
+});
+
+test('a follower checks the patterns of SORT, and the rights again at EXEC, as a single server does', async () => {
+  await ask(leader, 'ACL', 'SETUSER', 'bob', 'on', '>secret', '~*', '+@all');
+  await ask(follower, 'ACL', 'SETUSER', 'bob', 'on', '>secret', '~b:*', '+@all');
+  await client.pipeline(words('RPUSH b:list 1; SET private:1 treasure; AUTH bob secret'));
+  expect(await client.call('SORT', 'b:list', 'GET', 'private:*')).toEqual(errorLike(/^ERR GET option of SORT denied/));
+  await client.pipeline(words('MULTI; INCR b:n; SET b:revoked 1; SELECT 2; INCR b:n'));
+  await ask(follower, 'ACL', 'SETUSER', 'bob', '-set', '-select');
+  const revoked = errorLike(/^NOPERM ACLs rules changed/);
+  expect(await client.call('EXEC')).toEqual([1, revoked, revoked, 2]);
+  expect(await client.call('MGET', 'b:revoked', 'b:n')).toEqual([null, '2']);
+  expect(await ask(follower, 'ACL', 'LOG', 1)).toEqual([expect.arrayContaining(['multi', 'bob'])]);
+});
+
+test('a step with a huge argument gets an error', async () => {
+  expect(await client.call(STEP, Buffer.alloc(MAX_TEXT_BYTES + 1))).toEqual(errorLike(/^ERR argument is too long/));
 });

@@ -5,7 +5,7 @@ import type { User } from '../../acl/user.ts';
 import { DEFAULT_USER } from '../../acl/users.ts';
 import { CLIENT_FLAG, type ClientInfo } from '../../admin/client-records.ts';
 import { arityError } from '../../command-api/command.ts';
-import { ALLOWED, denialText, findDenial } from '../../command-api/permission.ts';
+import { ALLOWED, denialText, findDryRunDenial } from '../../command-api/permission.ts';
 import type { Session } from '../../command-api/session.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
@@ -105,7 +105,7 @@ export function aclDryrun({ server }: Session, args: Args, reply: ReplyWriter): 
   if (command === null || (command.isContainer && inner.count > 1))
     return reply.error(`ERR Command '${args.text(3)}' not found`);
   if (!command.arityFits(inner.count)) return reply.error(arityError(command));
-  const denial = user.isUnrestricted ? ALLOWED : findDenial(user, command, inner);
+  const denial = findDryRunDenial(user, command, inner);
   if (denial === ALLOWED) reply.ok();
   else reply.bulkText(denialText(user, command, denial, inner));
 }

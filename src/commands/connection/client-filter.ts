@@ -49,7 +49,7 @@ function ageTest(name: string, timeOf: (info: ClientInfo) => number): TestReader
 /** For letters, all of which a connection must have. */
 function letterTest(name: string, known: string, lettersOf: (info: ClientInfo) => string): TestReader {
   return (_session, args, i, reply) => {
-    const wanted = [...args.text(i)];
+    const wanted = [...new Set(args.text(i))];
     if (wanted.some((letter) => !known.includes(letter))) {
       return refuse(reply, `ERR Unknown ${name} found in the provided filter: ${args.text(i)}`);
     }

@@ -3,7 +3,7 @@
 import type { CommandContext } from '../../command-api/command-context.ts';
 import { ERR } from '../../command-api/errors.ts';
 import type { KeyMoveOrder } from '../../command-api/key-move.ts';
-import { ALLOWED, findDenial } from '../../command-api/permission.ts';
+import { mayRun } from '../../command-api/permission.ts';
 import { historyKey, keyOfHistory } from '../../keyspace/own-keys.ts';
 import { Args } from '../../resp/args.ts';
 import { parseLong } from '../../resp/numbers.ts';
@@ -80,5 +80,5 @@ function withHistory(ctx: CommandContext, name: string): string[] {
   return [key, historyKey(key, 0, key.length)]
     .filter((one) => ks.find(ctx.db, ks.hasher.hash(one, 0, one.length), one, 0, one.length) !== 0)
     .map((one) => one.toString('latin1'))
-    .filter((one) => findDenial(user, command, Args.of('migrate', ctx.args.text(1), '', one, '', '')) === ALLOWED);
+    .filter((one) => mayRun(user, command, Args.of('migrate', ctx.args.text(1), '', one, '', '')));
 }

@@ -5,8 +5,11 @@ import type { Session } from '../../command-api/session.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 
+/** No section has a longer name. */
+const MAX_SECTION_BYTES = 64;
+
 export function info(session: Session, args: Args, reply: ReplyWriter): void {
   const names: string[] = [];
-  for (let i = 1; i < args.count; i++) names.push(args.text(i).toLowerCase());
+  for (let i = 1; i < args.count; i++) names.push(args.textPrefix(i, MAX_SECTION_BYTES).toLowerCase());
   reply.verbatim(infoText(session.server, names, infoCommands(session.server.commands), session.share?.counts), 'txt');
 }

@@ -123,7 +123,7 @@ function digestOf(db: number, request: Iterable<[Command, Args]>): string {
   for (const [{ fullName }, args] of request) {
     const bytesOf = (i: number): Buffer => args.buf.subarray(args.starts[i], args.ends[i]);
     const sha =
-      fullName === 'eval' ? scriptSha(bytesOf(1)) : fullName === 'evalsha' ? args.text(1).toLowerCase() : null;
+      fullName === 'eval' ? scriptSha(bytesOf(1)) : fullName === 'evalsha' ? args.textPrefix(1).toLowerCase() : null;
     hash.update(`*${sha ?? fullName}`);
     for (let i = sha === null ? 1 : 2; i < args.count; i++) hash.update(`$${args.length(i)} `).update(bytesOf(i));
   }

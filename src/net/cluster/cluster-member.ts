@@ -138,11 +138,13 @@ export class ClusterMember {
     if (orders.some(dependsOnKeys)) await this.effects.keysDropped;
     const held = orders.flatMap((order) => slotsAtRisk(order, this.view));
     if (held.length > 0) access.slotTable!.holdWrites(held);
-    const commands: NumberedCommand['command'][] = [];
-    for (const order of orders) commands.push(await commandOf(order, access));
-    const replies = await this.send(commands);
-    if (held.length > 0) access.slotTable!.releaseWrites(held);
-    return replies;
+    try {
+      const commands: NumberedCommand['command'][] = [];
+      for (const order of orders) commands.push(await commandOf(order, access));
+      return await this.send(commands);
+    } finally {
+      if (held.length > 0) access.slotTable!.releaseWrites(held);
+    }
   }
 
   private send(list: readonly NumberedCommand['command'][]): Promise<BusReply[]> {

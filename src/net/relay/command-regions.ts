@@ -1,7 +1,7 @@
 /** Finds the region whose leader a command needs. */
 import { redirectsByMoved } from '../../admin/settings-raft.ts';
 import type { Command } from '../../command-api/command.ts';
-import { ALLOWED, findDenial } from '../../command-api/permission.ts';
+import { mayRun } from '../../command-api/permission.ts';
 import type { Session } from '../../command-api/session.ts';
 import { refuseToSubscriber } from '../../dispatch/gate.ts';
 import { HERE, type RegionGate, usesData } from '../../dispatch/region-gate.ts';
@@ -20,7 +20,7 @@ export function isWellFormed(session: Session, command: Command, args: Args): bo
   if (command.runsTransaction ? multi === null || multi.aborted : multi !== null) return false;
   if (!session.authenticated && !session.server.users.isOpen) return false;
   if (session.isSubscriber && refuseToSubscriber(session, command) !== null) return false;
-  return user.isUnrestricted || findDenial(user, command, args) === ALLOWED;
+  return mayRun(user, command, args);
 }
 
 export class CommandRegions {

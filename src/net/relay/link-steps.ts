@@ -6,7 +6,7 @@ import type { Session } from '../../command-api/session.ts';
 import { setClientName } from '../../commands/connection/client-text.ts';
 import { clearTracking } from '../../commands/connection/client-tracking.ts';
 import { randomHex } from '../../env/random.ts';
-import type { Args } from '../../resp/args.ts';
+import { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { type ClientState, passwordMarks, proofOf } from './link-protocol.ts';
 
@@ -19,10 +19,20 @@ export function runStep(session: Session, args: Args, reply: ReplyWriter): void 
   else if (step === 'adopt' && args.count === 4) adopt(session, args, reply);
   else if (session.linkState === LINK_STATE.none) reply.error(NO_MEMBER);
   else if (step === 'multi') session.beginMulti();
+  else if (step === 'rejected' && args.count === 3) queueRejection(session, args.text(2), reply);
   else if (step === 'unwatch') session.server.watches.end(session);
   else if (step === 'has-snapshot') reply.integer(+(session.past !== null));
   else if (step === 'once') [session.onceName, session.onceNumber] = [args.text(2), Number(args.text(3))];
   else if (step === 'caching' && session.tracking !== null) session.tracking.caching = args.text(2) === 'yes';
+}
+
+/** Queues a command that does nothing, and for which EXEC replies with `error`. */
+function queueRejection({ multi, server }: Session, error: string, reply: ReplyWriter): void {
+  if (multi === null) return reply.error(error);
+  const ping = server.commands.byId.find(({ fullName }) => fullName === 'ping')!;
+  (multi.rejected ??= new Map()).set(multi.count, error);
+  multi.queue(ping, Args.of('ping'), ping.flagBits);
+  reply.queued();
 }
 
 function adopt(session: Session, args: Args, reply: ReplyWriter): void {

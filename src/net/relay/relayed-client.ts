@@ -5,6 +5,7 @@ import { REPLY_MODE } from '../../command-api/reply-mode.ts';
 import type { Session } from '../../command-api/session.ts';
 import { FLAG } from '../../command-api/spec.ts';
 import { PARKED } from '../../dispatch/command-replies.ts';
+import { refuseInExec } from '../../dispatch/rights.ts';
 import type { Timer } from '../../env/host.ts';
 import { Args } from '../../resp/args.ts';
 import { parseLong } from '../../resp/numbers.ts';
@@ -206,6 +207,12 @@ export class RelayedClient implements Relayed {
     requests.queue.writeWords([STEP, 'multi']);
     for (const command of multi.commands) {
       at = multi.load(at, args);
+      // The rights at this node may have changed since the command was queued, and the leader knows only its own.
+      const rejection = session.user.isUnrestricted ? null : refuseInExec(session, command, args);
+      if (rejection !== null) {
+        requests.queue.writeWords([STEP, 'rejected', rejection]);
+        continue;
+      }
       requests.queue.writeCommand(args);
       bits |= bitsOf(command) & REQUEST.writes;
       const chosen = command.fullName === 'select' ? parseLong(args.buf, args.starts[1], args.ends[1]) : -1;

@@ -49,8 +49,17 @@ export class RequestQueue {
   }
 
   writeCommand(args: Args): void {
-    if (args.frameStart >= 0) this.write(args.buf, args.frameStart, args.frameEnd);
-    else this.writeWords(Array.from({ length: args.count }, (_, i) => args.text(i)));
+    if (args.frameStart >= 0) return this.write(args.buf, args.frameStart, args.frameEnd);
+    this.writeText(`*${args.count}\r\n`);
+    for (let i = 0; i < args.count; i++) {
+      this.writeText(`$${args.length(i)}\r\n`);
+      this.write(args.buf, args.starts[i], args.ends[i]);
+      this.writeText('\r\n');
+    }
+  }
+
+  private writeText(text: string): void {
+    this.write(Buffer.from(text, 'latin1'), 0, text.length);
   }
 
   writeWords(words: readonly string[]): void {

@@ -6,6 +6,7 @@ import type { Listener, SharedPushes, Subscriptions } from '../../../src/pubsub/
 import { TOPIC } from '../../../src/pubsub/subscription-registry.ts';
 
 class FakeListener implements Listener {
+  readonly mayReadKey = () => true;
   readonly id: number;
   readonly record: number;
   readonly resp: 2 | 3;
