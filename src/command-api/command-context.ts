@@ -311,12 +311,15 @@ export class CommandContext {
     );
   }
 
-  /** Makes room for `count` arguments in `hashes` and `shardOfArg`. */
+  /** Makes room for `count` arguments in `hashes` and `shardOfArg`. Their contents stay, because the command may be routed already. */
   roomForArgs(count: number): void {
     if (this.hashes.length >= count) return;
     const size = 1 << (32 - Math.clz32(count - 1));
+    const { hashes, shardOfArg } = this;
     this.hashes = new Int32Array(size);
+    this.hashes.set(hashes);
     this.shardOfArg = new Int32Array(size);
+    this.shardOfArg.set(shardOfArg);
   }
 
   /** The shard of the key bytes[start, end). */
