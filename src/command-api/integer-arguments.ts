@@ -1,7 +1,8 @@
 /** Integer arguments with Redis's checks. On errors these functions write the error reply and return NaN. */
 import type { Args } from '../resp/args.ts';
-import { parseLong } from '../resp/numbers.ts';
+import { parseInt64, parseLong } from '../resp/numbers.ts';
 import type { ReplyWriter } from '../resp/reply-writer.ts';
+import type { CommandContext } from './command-context.ts';
 import { ERR } from './errors.ts';
 
 const INT32_MIN = -2147483648;
@@ -48,4 +49,13 @@ export function databaseArgument(args: Args, index: number, databases: number, r
   if (db >= 0 && db < databases) return db;
   reply.error(ERR.DB_INDEX);
   return Number.NaN;
+}
+
+/**
+ * Is the argument the expiry time of a record, and too large for 64 bits? Earlier versions rounded times near 2^63 up when they recorded
+ * SET and RESTORE. Their files must still load, so the caller takes MAX_EXPIRY_MS for it.
+ */
+export function isRoundedExpiry(ctx: CommandContext, args: Args, index: number): boolean {
+  if (!ctx.isRecord || args.length(index) !== 19) return false;
+  return /^9\d+$/.test(args.text(index)) && parseInt64(args.buf, args.starts[index], args.ends[index]) === null;
 }

@@ -249,11 +249,12 @@ export class RdbReader {
     return Number(text);
   }
 
-  /** Reads unix ms: 8 bytes, signed, little-endian. */
+  /** Reads unix ms: 8 bytes, signed, little-endian. The result stays within ±2^53, so that it can be written again. */
   millis(): number {
     this.need(8);
     this.pos += 8;
-    return Number(this.buf.readBigInt64LE(this.pos - 8));
+    const ms = Number(this.buf.readBigInt64LE(this.pos - 8));
+    return Math.max(Number.MIN_SAFE_INTEGER, Math.min(ms, Number.MAX_SAFE_INTEGER));
   }
 
   /** Reads unix seconds: 4 bytes, little-endian. */

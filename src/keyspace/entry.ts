@@ -53,5 +53,7 @@ export const TYPE_NAMES: readonly string[] = ['string', 'list', 'set', 'zset', '
 
 /** In place of a deadline in unix ms: there is none. */
 export const NO_DEADLINE = -1;
+/** The latest expiry time that a key can have, in unix ms. A later one is lowered to it: a double would round it, even beyond 64 bits. */
+export const MAX_EXPIRY_MS = Number.MAX_SAFE_INTEGER;
 /** In place of a deadline: keep that of the overwritten entry. */
 export const KEEP_DEADLINE = -2;

@@ -6,7 +6,7 @@ import type { HalfSipHash } from '../../native-free-shm/half-siphash.ts';
 import { acquireAllOrBusy, type Latch, releaseAll } from '../../native-free-shm/latch.ts';
 import { DamagedRdbError } from '../datatypes/rdb-reader.ts';
 import type { Files } from '../env/files.ts';
-import { NO_DEADLINE, TYPE_STRING } from '../keyspace/entry.ts';
+import { MAX_EXPIRY_MS, NO_DEADLINE, TYPE_STRING } from '../keyspace/entry.ts';
 import { setUsage } from '../keyspace/key-usage.ts';
 import type { Keyspace } from '../keyspace/keyspace.ts';
 import { RDB_OPCODE, RDB_TYPE } from '../keyspace/rdb-types.ts';
@@ -217,7 +217,7 @@ class RdbLoad extends RdbWalk {
       let at = pos;
       let deadline = NO_DEADLINE;
       if (buf[at] === RDB_OPCODE.expireTimeMs) {
-        deadline = buf.readInt32LE(at + 5) * TWO_32 + buf.readUInt32LE(at + 1);
+        deadline = Math.min(buf.readInt32LE(at + 5) * TWO_32 + buf.readUInt32LE(at + 1), MAX_EXPIRY_MS);
         at += 9;
       }
       if (buf[at++] !== RDB_TYPE.string) break;

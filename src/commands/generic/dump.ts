@@ -2,8 +2,9 @@
 
 import type { CommandContext } from '../../command-api/command-context.ts';
 import { ERR } from '../../command-api/errors.ts';
+import { isRoundedExpiry } from '../../command-api/integer-arguments.ts';
 import { RdbReader } from '../../datatypes/rdb-reader.ts';
-import { NO_DEADLINE, TYPE_STRING } from '../../keyspace/entry.ts';
+import { MAX_EXPIRY_MS, NO_DEADLINE, TYPE_STRING } from '../../keyspace/entry.ts';
 import { GENERIC_EVENT } from '../../keyspace/key-events.ts';
 import { setUsage } from '../../keyspace/key-usage.ts';
 import type { Keyspace } from '../../keyspace/keyspace.ts';
@@ -85,7 +86,7 @@ export function restore(ctx: CommandContext, args: Args, reply: ReplyWriter): vo
   if (!options.read(args, reply)) return;
   const old = ctx.findWrite(1);
   if (old !== 0 && !options.replace) return reply.error(BUSY_KEY);
-  const ttl = numberOf(args, 2);
+  const ttl = isRoundedExpiry(ctx, args, 2) ? MAX_EXPIRY_MS : numberOf(args, 2);
   if (ttl === null) return reply.error(ERR.NOT_INTEGER);
   if (ttl < 0) return reply.error('ERR Invalid TTL value, must be >= 0');
   const start = args.starts[3];
@@ -104,7 +105,7 @@ export function restore(ctx: CommandContext, args: Args, reply: ReplyWriter): vo
     value.drop();
     return reply.error(BAD_FORMAT);
   }
-  const deadline = ttl === 0 ? NO_DEADLINE : options.absolute ? ttl : ctx.nowMs + ttl;
+  const deadline = ttl === 0 ? NO_DEADLINE : Math.min(options.absolute ? ttl : ctx.nowMs + ttl, MAX_EXPIRY_MS);
   if (deadline !== NO_DEADLINE && deadline <= ctx.expiryMs) {
     value.drop();
     if (old !== 0) {

@@ -78,7 +78,8 @@ export class StringOptions {
   /** OPTION bits. */
   bits = 0;
   /** Argument with the time of EX, PX, EXAT or PXAT. */
-  private timeArg = 0;
+  /** The argument with the time, where `hasTime`. */
+  timeArg = 0;
   /** Argument that IFEQ, IFNE, IFDEQ or IFDNE compares with. */
   comparandArg = 0;
 

@@ -1,7 +1,8 @@
 /** SET and its older forms. */
 import type { CommandContext } from '../../command-api/command-context.ts';
 import { ERR } from '../../command-api/errors.ts';
-import { KEEP_DEADLINE, NO_DEADLINE } from '../../keyspace/entry.ts';
+import { isRoundedExpiry } from '../../command-api/integer-arguments.ts';
+import { KEEP_DEADLINE, MAX_EXPIRY_MS, NO_DEADLINE } from '../../keyspace/entry.ts';
 import { GENERIC_EVENT, STRING_EVENT } from '../../keyspace/key-events.ts';
 import type { Keyspace } from '../../keyspace/keyspace.ts';
 import type { Args } from '../../resp/args.ts';
@@ -26,7 +27,8 @@ function setWithOptions(ctx: CommandContext, args: Args, reply: ReplyWriter): vo
   const { bits } = options;
   let deadline = (bits & OPTION.keepttl) !== 0 ? KEEP_DEADLINE : NO_DEADLINE;
   if (options.hasTime) {
-    deadline = options.deadline(args, ctx.nowMs, 'set', reply);
+    const isRounded = isRoundedExpiry(ctx, args, options.timeArg);
+    deadline = isRounded ? MAX_EXPIRY_MS : options.deadline(args, ctx.nowMs, 'set', reply);
     if (Number.isNaN(deadline)) return;
   }
   const wantsOld = (bits & OPTION.get) !== 0;
