@@ -15,6 +15,8 @@ import type { RecordWriter } from './record-taker.ts';
 import { type RecordStart, recordValue } from './value-record.ts';
 
 const FIRST_BYTES = 4096;
+/** The record of a value has at most this many bytes besides key and value. */
+const RECORD_OVERHEAD_BYTES = 128;
 /** How many keys of a record are journalled. */
 const KEPT = { all: 0, nothing: 1, some: 2 } as const;
 
@@ -23,6 +25,12 @@ interface LateRecord {
   ks: Keyspace;
   db: number;
   key: Buffer;
+}
+
+/** Would entry `h` be journalled in database `db`? Leaves its key in the registers of `ks`. */
+function isJournalled(ctx: CommandContext, ks: Keyspace, db: number, h: number): boolean {
+  ks.key(h);
+  return !ctx.rules!.isNone(db, ks.kBuf, ks.kStart, ks.kEnd);
 }
 
 export class DurabilityFilter implements RecordWriter {
@@ -119,7 +127,7 @@ export class DurabilityFilter implements RecordWriter {
     const { args, db } = ctx;
     const ks = ctx.spaces[ctx.held[0]];
     const { otherDatabase } = command.spec;
-    if (ctx.rules!.hasDatabases && otherDatabase !== undefined) {
+    if (otherDatabase !== undefined) {
       const target = otherDatabase.number(args);
       if (target >= 0) return this.replacesMove(otherDatabase.key, args, ks, db, target);
     }
@@ -130,7 +138,7 @@ export class DurabilityFilter implements RecordWriter {
     return true;
   }
 
-  /** MOVE and COPY to a database that may have another rule. */
+  /** MOVE and COPY to another database: the value of the destination must be looked up and recorded there. */
   private replacesMove(arg: number, args: Args, ks: Keyspace, db: number, target: number): boolean {
     const isNone = (where: number, i: number): boolean =>
       this.ctx.rules!.isNone(where, args.buf, args.starts[i], args.ends[i]);
@@ -139,6 +147,32 @@ export class DurabilityFilter implements RecordWriter {
     if (!from) this.recordKeyLater(ks, db, args, 1);
     if (!to) this.recordKeyLater(ks, target, args, arg);
     return true;
+  }
+
+  /**
+   * SWAPDB has exchanged two databases whose rules differ, so the journal lacks some of their keys and has others that it must not have.
+   * Both are recorded anew.
+   */
+  recordDatabases(ctx: CommandContext, ks: Keyspace, a: number, b: number): void {
+    for (const db of [a, b]) {
+      this.to.start(ctx, ks, db, 1).argText('FLUSHDB');
+      ks.forEach(db, (h) => {
+        if (!isJournalled(ctx, ks, db, h)) return;
+        const key = Buffer.from(ks.kBuf.subarray(ks.kStart, ks.kEnd));
+        recordValue(this.to, ctx, ks, db, ks.hashOf(h), key, 0, key.length);
+      });
+    }
+  }
+
+  /** Estimates the bytes that `recordDatabases` will write. Call it before the databases are exchanged. */
+  swapBytes(ctx: CommandContext, ks: Keyspace, a: number, b: number): number {
+    let bytes = 0;
+    for (const db of [a, b]) {
+      ks.forEach(db, (h) => {
+        if (isJournalled(ctx, ks, db === a ? b : a, h)) bytes += ks.memoryOf(h, 0) + RECORD_OVERHEAD_BYTES;
+      });
+    }
+    return bytes;
   }
 
   endCommand(ctx: CommandContext): void {

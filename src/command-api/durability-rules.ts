@@ -44,6 +44,11 @@ export class DurabilityRules {
     return usual;
   }
 
+  /** Can a key be journalled in one of these databases and not in the other? */
+  separates(a: number, b: number): boolean {
+    return a !== b && this.hasNone && this.rules.some(({ keys }) => keys.db === a || keys.db === b);
+  }
+
   /** Is the policy of this key `none`? Such keys are not journalled. */
   isNone(db: number, buf: Uint8Array, start: number, end: number): boolean {
     return this.hasNone && this.policyOf(db, buf, start, end, POLICY.no) === POLICY.none;

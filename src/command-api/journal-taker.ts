@@ -61,6 +61,14 @@ export class JournalTaker extends RecordTaker {
     writeCommand(journal, command, args);
   }
 
+  override hasRoomForSwap(ctx: CommandContext, ks: Keyspace, a: number, b: number): boolean {
+    return !ctx.rules?.separates(a, b) || this.hasRoom(ks.shard, this.filter.swapBytes(ctx, ks, a, b), true);
+  }
+
+  override swapped(ctx: CommandContext, ks: Keyspace, a: number, b: number): void {
+    if (ctx.rules?.separates(a, b)) this.filter.recordDatabases(ctx, ks, a, b);
+  }
+
   override endCommand(ctx: CommandContext): void {
     this.filter.endCommand(ctx);
   }

@@ -51,6 +51,14 @@ export abstract class RecordTaker {
     writeCommand(this.start(ctx, ctx.spaces[ctx.held[0]], ctx.db, ctx.args.count), command, ctx.args);
   }
 
+  /** Before SWAPDB changes anything: does what `swapped` will record for this shard fit? */
+  hasRoomForSwap(_ctx: CommandContext, _ks: Keyspace, _a: number, _b: number): boolean {
+    return true;
+  }
+
+  /** SWAPDB has been recorded, and has exchanged databases `a` and `b` of this shard. A taker that leaves out keys corrects its copy. */
+  swapped(_ctx: CommandContext, _ks: Keyspace, _a: number, _b: number): void {}
+
   /** The running command has ended; the operation may have more. Called only while durability rules exist. */
   endCommand(_ctx: CommandContext): void {}
 

@@ -95,6 +95,14 @@ export class Records {
     }
   }
 
+  hasRoomForSwap(ctx: CommandContext, ks: Keyspace, a: number, b: number): boolean {
+    return this.takers.every((taker) => !taker.wants(ks.shard) || taker.hasRoomForSwap(ctx, ks, a, b));
+  }
+
+  swapped(ctx: CommandContext, ks: Keyspace, a: number, b: number): void {
+    for (const taker of this.takers) if (taker.wants(ks.shard)) taker.swapped(ctx, ks, a, b);
+  }
+
   endCommand(ctx: CommandContext): void {
     for (const taker of this.takers) taker.endCommand(ctx);
   }

@@ -119,9 +119,9 @@ export function rename(ctx: CommandContext, args: Args, onlyNew: boolean, reply:
   else reply.ok();
 }
 
-/** The database of COPY's option DB, -1 = none. `copy` reports errors. */
+/** The database of COPY's option DB, -1 = none. As in `copy`, which reports errors, the last of several counts. */
 export function copyDatabase(args: Args): number {
-  for (let i = 3; i + 1 < args.count; i++) {
+  for (let i = args.count - 2; i >= 3; i--) {
     if (args.equalsIgnoreCase(i, 'db')) return parseInteger(args.buf, args.starts[i + 1], args.ends[i + 1]);
   }
   return -1;
