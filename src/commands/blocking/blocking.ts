@@ -21,7 +21,8 @@ export function secondsArgument(args: Args, index: number, nowMs: number, reply:
     (seconds.negative ? -1000 : 1000) * Number(seconds.mantissa) * 2 ** Math.max(seconds.exponent, -1000),
   );
   if (ms > Number(MAX_I64)) return refuse(reply, OUT_OF_RANGE);
-  return checked(BigInt(ms), nowMs, reply);
+  // A negative number that no double holds has become -Infinity, which has no BigInt.
+  return checked(BigInt(Math.max(ms, -1)), nowMs, reply);
 }
 
 /** A timeout in whole ms, 0 = no timeout; NaN after an error reply. */
