@@ -26,3 +26,12 @@ export function listenersOf(settings: SettingsStore): ListenerInfo[] {
 export function mainPort(settings: SettingsStore): number {
   return settings.number('port') || settings.number('tls-port');
 }
+
+/** The error if the server's mode needs a port that is turned off, or null. The start and CONFIG SET both ask this. */
+export function missingPortError(settings: SettingsStore): string | null {
+  if (settings.flag('cluster-ports') && mainPort(settings) === 0)
+    return 'The setting cluster-ports needs port or tls-port';
+  if (settings.number(settings.flag('tls-cluster') ? 'tls-port' : 'port') !== 0) return null;
+  if (settings.flag('raft')) return 'Raft needs port, or tls-port with tls-cluster yes';
+  return settings.flag('cluster-enabled') ? 'Cluster mode needs port, or tls-port with tls-cluster yes' : null;
+}

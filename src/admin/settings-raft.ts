@@ -24,8 +24,15 @@ export const EXCLUDED_BY_RAFT = [
   'cross-shard',
   'min-replicas-to-write',
 ] as const;
-/** CONFIG SET refuses them on a member. */
-export const FIXED_WITH_RAFT: readonly string[] = [...EXCLUDED_BY_RAFT, 'appendonly', 'tls-cluster'];
+/** CONFIG SET refuses them on a member: the log replaces the journal, and the first member has fixed the durability rules. */
+export const FIXED_WITH_RAFT: readonly string[] = [
+  ...EXCLUDED_BY_RAFT,
+  'appendonly',
+  'appendfsync',
+  'shard-appendfsync',
+  'durability-rule',
+  'tls-cluster',
+];
 
 function checkMember(value: string): string | null {
   return value === '' || splitAddress(value) !== null ? null : 'argument must be host:port';

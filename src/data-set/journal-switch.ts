@@ -15,7 +15,7 @@ import { recoverShards, startOf } from '../persistence/recovery.ts';
 import { DURABILITY_RULES, rulesText } from '../shard/rules-text.ts';
 import type { ShardAccess } from '../shard/shard-access.ts';
 import { underAllLatches, underAllLatchesSoon } from '../threads/all-latches.ts';
-import { dumpKeyspace } from './keyspace-dump.ts';
+import { dumpKeyspace, dumpLibraries } from './keyspace-dump.ts';
 
 export const CANNOT_WRITE = 'the journal cannot be written';
 
@@ -29,24 +29,29 @@ export function wantedPolicies(settings: SettingsStore, shards: number): Policy[
   });
 }
 
-/** Turns the journal on with a new data set in `place`. Returns null, or why it failed. */
+/** Turns the journal on with a new data set in `place`. `libraries` is called under all latches. Returns null, or why it failed. */
 export function turnJournalOn(
   place: Place,
   access: ShardAccess,
   memory: JournalMemory,
   policies: Policy[],
+  libraries: () => string[],
 ): string | null {
   try {
-    underAllLatches(access, () =>
-      writeAndOpen(place, access, memory, policies, new DurabilityRules(rulesText(access.process, DURABILITY_RULES))),
-    );
+    underAllLatches(access, () => {
+      const rules = new DurabilityRules(rulesText(access.process, DURABILITY_RULES));
+      writeAndOpen(place, access, memory, policies, rules, libraries());
+    });
     return null;
   } catch (error) {
     return undo(access, memory, error);
   }
 }
 
-/** The same for the acceptor, whose event loop keeps running meanwhile. Includes keys whose durability rule is `none`. */
+/**
+ * The same for a reload by the acceptor, whose event loop keeps running meanwhile. Includes keys whose durability rule is `none`, and no
+ * function libraries, because a reload keeps them in memory.
+ */
 export async function turnJournalOnSoon(
   place: Place,
   access: ShardAccess,
@@ -54,7 +59,7 @@ export async function turnJournalOnSoon(
   policies: Policy[],
 ): Promise<string | null> {
   try {
-    await underAllLatchesSoon(access, () => writeAndOpen(place, access, memory, policies, new DurabilityRules('')));
+    await underAllLatchesSoon(access, () => writeAndOpen(place, access, memory, policies, new DurabilityRules(''), []));
     return null;
   } catch (error) {
     return undo(access, memory, error);
@@ -73,6 +78,7 @@ function writeAndOpen(
   memory: JournalMemory,
   policies: Policy[],
   rules: DurabilityRules,
+  libraries: readonly string[],
 ): void {
   const place = { ...where, files: systemFiles };
   const journals = allJournals(memory);
@@ -81,7 +87,10 @@ function writeAndOpen(
   const dataSet = replaceDataSet(
     place,
     memory,
-    (shard, writer) => dumpKeyspace(access.spaces[shard], writer, rules),
+    (shard, writer) => {
+      if (shard === 0) dumpLibraries(libraries, writer);
+      dumpKeyspace(access.spaces[shard], writer, rules);
+    },
     starts,
   );
   const shards = recoverShards(place, dataSet, { loadTruncated: false, warn() {} });

@@ -20,6 +20,15 @@ export function dumpKeyspace(ks: Keyspace, writer: RecordSink, rules: Durability
     });
 }
 
+/** Records function libraries (latin1). They belong into the journal of shard 0: a replay takes them from there only. */
+export function dumpLibraries(codes: readonly string[], writer: RecordSink): void {
+  for (const code of codes) {
+    writer.journal.command(0, 4);
+    for (const word of ['FUNCTION', 'LOAD', 'REPLACE', code]) writer.journal.argText(word);
+    writer.next();
+  }
+}
+
 /**
  * Records what a change of the rules requires: the values of keys that are journalled from now on, and a DEL for keys that no longer are,
  * because a restart would bring back their old values.

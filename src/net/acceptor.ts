@@ -4,7 +4,7 @@ import { unlinkSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { Counters } from '../../native-free-shm/counters.ts';
 import { ClientRecords } from '../admin/client-records.ts';
-import { listenersOf, mainPort } from '../admin/listeners.ts';
+import { listenersOf, mainPort, missingPortError } from '../admin/listeners.ts';
 import type { Log } from '../admin/log.ts';
 import { SAVE } from '../admin/save-state.ts';
 import { COUNTER_NAMES, type ServerCounters } from '../admin/server-counters.ts';
@@ -322,8 +322,8 @@ export class Acceptor {
   }
 
   private async listen(): Promise<void> {
-    if (this.settings.flag('cluster-ports') && mainPort(this.settings) === 0)
-      this.startup.fatal('The setting cluster-ports needs port or tls-port');
+    const missingPort = missingPortError(this.settings);
+    if (missingPort !== null) this.startup.fatal(missingPort);
     const failure = await this.listeners.follow();
     if (failure === null) return;
     this.startup.fatalPort(`${failure.fatal}${failure.setting === 'port' ? ' Choose another port with --port.' : ''}`);

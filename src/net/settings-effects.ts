@@ -4,7 +4,6 @@ import type { Users } from '../acl/users.ts';
 import { SAVE } from '../admin/save-state.ts';
 import type { SettingsStore } from '../admin/settings-store.ts';
 import { setHistoryRules } from '../command-api/history-rules.ts';
-import { usageConflict } from '../commands/server/key-usage-setting.ts';
 import { placeOf } from '../data-set/data-directory.ts';
 import { lockDataSet, unlockDataSet, WORK, workUnderWay } from '../data-set/data-set-lock.ts';
 import { claimOnce } from '../data-set/folder-claim.ts';
@@ -45,6 +44,8 @@ export interface SettingsTargets {
   saves: Float64Array;
   /** Number of open connections. */
   clients: () => number;
+  /** The code of all function libraries (latin1). Called under all latches. */
+  libraries: () => string[];
   stream: StreamLog;
   tls: TlsStore;
   log: (text: string) => void;
@@ -71,10 +72,7 @@ const EFFECTS: Readonly<Record<string, (targets: SettingsTargets) => string | nu
   appendfsync: applyPolicies,
   'shard-appendfsync': applyPolicies,
   'durability-rule': ({ settings, access, journalMemory }) =>
-    settings.flag('raft')
-      ? 'with Raft the first member has fixed the rules'
-      : switchRules({ access, memory: journalMemory }, settings.text('durability-rule')),
-  'maxmemory-policy': ({ settings }) => usageConflict(settings),
+    switchRules({ access, memory: journalMemory }, settings.text('durability-rule')),
   'history-rule': ({ settings, access, host, users }) => {
     const error = protectHistories(settings, users);
     if (error !== null) return error;
@@ -82,9 +80,8 @@ const EFFECTS: Readonly<Record<string, (targets: SettingsTargets) => string | nu
     return null;
   },
   'memory-rule': ({ settings, access }) => {
-    const problem = usageConflict(settings);
-    if (problem === null) switchMemoryRules(access, settings.text('memory-rule'));
-    return problem;
+    switchMemoryRules(access, settings.text('memory-rule'));
+    return null;
   },
   'min-replicas-to-write': checkReplicas,
   'min-replicas-max-lag': checkReplicas,
@@ -163,7 +160,6 @@ function checkWorkers({ settings, access, journal, clients, mostWorkers }: Setti
 
 /** Changes when journals are synced, not which shards have one. */
 function applyPolicies({ settings, journal }: SettingsTargets): string | null {
-  if (settings.flag('raft')) return 'with Raft every write is synced before its reply';
   const wanted = wantedPolicies(settings, journal.shards);
   for (let shard = 0; shard < journal.shards; shard++) {
     if (journal.policy(shard) !== POLICY.none) journal.setPolicy(shard, wanted[shard]);
@@ -171,7 +167,8 @@ function applyPolicies({ settings, journal }: SettingsTargets): string | null {
   return null;
 }
 
-function switchJournal({ host, settings, access, journal, journalMemory, saves }: SettingsTargets): string | null {
+function switchJournal(targets: SettingsTargets): string | null {
+  const { host, settings, access, journal, journalMemory, saves, libraries } = targets;
   const isDone = (): boolean => settings.flag('appendonly') === (journal.policy(0) !== POLICY.none);
   const work = workUnderWay(access.process);
   if ((work === 0 || work === WORK.rewrite) && isDone()) return null;
@@ -182,7 +179,7 @@ function switchJournal({ host, settings, access, journal, journalMemory, saves }
     if (!settings.flag('appendonly')) return turnJournalOff(access, journalMemory);
     const place = placeOf(settings);
     const policies = wantedPolicies(settings, journal.shards);
-    return claimOnce(access.process, place, host) ?? turnJournalOn(place, access, journalMemory, policies);
+    return claimOnce(access.process, place, host) ?? turnJournalOn(place, access, journalMemory, policies, libraries);
   } catch (error) {
     if (error instanceof Error && 'syscall' in error) return error.message;
     throw error;

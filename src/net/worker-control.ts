@@ -1,4 +1,5 @@
 /** What commands of a worker's clients do beyond their thread: requests to the acceptor, CONFIG, the log, and the end of the process. */
+
 import { resolve } from 'node:path';
 import type { Users } from '../acl/users.ts';
 import { ClientRecords } from '../admin/client-records.ts';
@@ -16,6 +17,7 @@ import type { ShardAccess } from '../shard/shard-access.ts';
 import { PROCESS } from '../shard/shared-memory.ts';
 import { crashReport } from '../threads/crash-report.ts';
 import { logSink } from '../threads/log-sink.ts';
+import { RunningScripts } from '../threads/running-scripts.ts';
 import { stackOf } from '../threads/source-places.ts';
 import { rewriteConfigFile } from './config-file.ts';
 import { applySettings } from './settings-effects.ts';
@@ -150,6 +152,7 @@ export class WorkerControl implements ServerControl {
       journalMemory: start.journal,
       saves: new Float64Array(start.saves),
       clients: () => new ClientRecords(start.clients, -1).count(),
+      libraries: () => new RunningScripts(start.scripts).libraryCodes(),
       stream: this.stream,
       tls: new TlsStore(start.tls),
       log: (text) => this.logAt('warning', text),

@@ -71,7 +71,9 @@ export function functionDelete(ctx: CommandContext, args: Args, reply: ReplyWrit
   store.sync();
   if (!isRepeated(ctx)) {
     // a cluster client sends this command to each node, and the first has deleted the library for all
-    if (!store.libraries.has(name)) return ctx.isAtNode ? reply.ok() : reply.error('ERR Library not found');
+    // Journals that an earlier version began with CONFIG SET appendonly yes lack the libraries of that moment.
+    const mayBeMissing = ctx.isAtNode || ctx.replaysRecords;
+    if (!store.libraries.has(name)) return mayBeMissing ? reply.ok() : reply.error('ERR Library not found');
     store.deleteLibrary(name);
     record(ctx, ['FUNCTION', 'DELETE', args.bytes(2)]);
   }

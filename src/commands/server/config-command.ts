@@ -1,4 +1,5 @@
 /** CONFIG. */
+import { missingPortError } from '../../admin/listeners.ts';
 import { COUNTER_NAMES, KEPT_COUNTERS } from '../../admin/server-counters.ts';
 import { configGet, configSet, opensSockets } from '../../admin/settings-config.ts';
 import { ERR } from '../../command-api/errors.ts';
@@ -7,6 +8,7 @@ import type { Session } from '../../command-api/session.ts';
 import { globMatch } from '../../keyspace/glob.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import { usageConflict } from './key-usage-setting.ts';
 
 export function configGetCommand(session: Session, args: Args, reply: ReplyWriter): void {
   const patterns: string[] = [];
@@ -29,10 +31,13 @@ export function configSetCommand(session: Session, args: Args, reply: ReplyWrite
     localClient: isLocal(session),
     loading: loading || asyncLoading,
     directory: (base, path) => control.directory(base, path),
-    apply: (names) =>
-      session.isExecuting
-        ? session.deferSettings(names)
-        : control.settingsChanged(names.filter((name) => !opensSockets(name))),
+    apply: (names) => {
+      // Conflicts are checked here and not with the effects, because a transaction has the effects only after its reply.
+      const conflict = missingPortError(settings) ?? usageConflict(settings);
+      if (conflict !== null) return conflict;
+      if (session.isExecuting) return session.deferSettings(names);
+      return control.settingsChanged(names.filter((name) => !opensSockets(name)));
+    },
     askAcceptor: (kind, undo) => {
       // EXEC cannot wait for the acceptor
       isAnsweredLater = !session.isExecuting;

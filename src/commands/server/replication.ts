@@ -16,6 +16,8 @@ const LINK_STATES = ['connect', 'connecting', 'sync', 'connected', 'connect', 'h
 export function replicaof(session: Session, args: Args, reply: ReplyWriter): void {
   const { settings, control } = session.server;
   if (session.server.slots !== null) return reply.error('ERR REPLICAOF not allowed in cluster mode.');
+  // The master's data would reach this member only, and the next leader would not have it.
+  if (session.server.raft !== null) return reply.error('ERR REPLICAOF not allowed in a Raft group.');
   if (session.server.replication.failover !== FAILOVER.none)
     return reply.error('ERR REPLICAOF not allowed while failing over.');
   const isMaster = args.equalsIgnoreCase(1, 'no') && args.equalsIgnoreCase(2, 'one');
@@ -68,6 +70,8 @@ export function failover(session: Session, args: Args, reply: ReplyWriter): void
   const { replication, control } = server;
   if (server.slots !== null)
     return reply.error('ERR FAILOVER not allowed in cluster mode. Use CLUSTER FAILOVER command instead.');
+  if (server.raft !== null)
+    return reply.error('ERR FAILOVER not allowed in a Raft group. Use CLUSTER FAILOVER command instead.');
   const isUnderWay = replication.failover !== FAILOVER.none;
   if (args.count === 2 && args.equalsIgnoreCase(1, 'abort')) {
     if (!isUnderWay) return reply.error('ERR No failover in progress.');

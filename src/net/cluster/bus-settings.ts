@@ -1,5 +1,7 @@
 /** The settings and addresses of the bus. */
+
 import { isIP, SocketAddress } from 'node:net';
+import { missingPortError } from '../../admin/listeners.ts';
 import type { SettingsStore } from '../../admin/settings-store.ts';
 import type { BusSettings } from '../../cluster/bus/bus-types.ts';
 import type { Address } from '../../cluster/bus/packet.ts';
@@ -19,8 +21,8 @@ export function clusterConflict(settings: SettingsStore): string | null {
   if (settings.text('replicaof') !== '')
     return 'replicaof directive not allowed in cluster mode: use CLUSTER REPLICATE';
   if (settings.flag('cluster-ports')) return 'The settings cluster-enabled and cluster-ports exclude each other';
-  if (settings.number(clientPortSetting(settings)) === 0)
-    return 'Cluster mode needs port, or tls-port with tls-cluster yes';
+  const missingPort = missingPortError(settings);
+  if (missingPort !== null) return missingPort;
   return isPort(busPort(settings)) ? null : 'The port is too high for the default of cluster-port. Set cluster-port.';
 }
 

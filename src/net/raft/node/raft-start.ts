@@ -2,6 +2,7 @@
 
 import { chmodSync } from 'node:fs';
 import { resolve } from 'node:path';
+import { missingPortError } from '../../../admin/listeners.ts';
 import type { LoadedSettings } from '../../../admin/settings-parser.ts';
 import { EXCLUDED_BY_RAFT, raftFolder } from '../../../admin/settings-raft.ts';
 import { SettingsStore } from '../../../admin/settings-store.ts';
@@ -84,7 +85,8 @@ async function findNode(
 function conflictOf(settings: SettingsStore): string | null {
   const excluded = EXCLUDED_BY_RAFT.find((name) => settings.value(name) !== settingByName(name)!.defaultValue);
   if (excluded !== undefined) return `The settings raft and ${excluded} exclude each other`;
-  if (settings.number(clientPortSetting(settings)) === 0) return 'Raft needs port, or tls-port with tls-cluster yes';
+  const missingPort = missingPortError(settings);
+  if (missingPort !== null) return missingPort;
   return raftPort(settings) > 65535 ? 'The port is too high for the default of raft-port. Set raft-port.' : null;
 }
 

@@ -1,0 +1,29 @@
+/** Earlier versions wrote records that their own replay rejected. Such files load now, and clients still get the errors. */
+import { expect, test } from 'vitest';
+import { InProcess } from './in-process.ts';
+
+const ROUNDED = '9223372036854776000';
+
+test('an expiry time that was rounded beyond 64 bits', () => {
+  const server = new InProcess();
+  server.run('SET', 'k', 'v');
+  const payload = server
+    .run('DUMP', 'k')
+    .replace(/^\$\d+\r\n/, '')
+    .slice(0, -2);
+  const records = [
+    ['RESTORE', 'a', ROUNDED, payload, 'REPLACE', 'ABSTTL'],
+    ['SET', 'b', 'v', 'PXAT', ROUNDED],
+  ];
+  const replay = new InProcess({ replays: true });
+  for (const words of records) {
+    expect(server.run(...words)).toMatch(/^-ERR value is not an integer/);
+    expect(replay.run(...words)).toBe('+OK\r\n');
+    expect(replay.run('PEXPIRETIME', words[1])).toBe(`:${Number.MAX_SAFE_INTEGER}\r\n`);
+  }
+});
+
+test('the deletion of a library that the journal never had', () => {
+  expect(new InProcess().run('FUNCTION', 'DELETE', 'lost')).toBe('-ERR Library not found\r\n');
+  expect(new InProcess({ replays: true }).run('FUNCTION', 'DELETE', 'lost')).toBe('+OK\r\n');
+});
