@@ -1,0 +1,68 @@
+/** The rules and modes under which the fuzzer runs a server. Each value is written as CONFIG SET takes it. */
+import type { SeededChoice } from '../differential/seeded-choice.ts';
+import { DATABASES } from './argument-values.ts';
+
+export type Settings = Record<string, string>;
+type Alternatives = Readonly<Record<string, readonly string[]>>;
+
+/** No rule with `none` matches the sessions of CLIENT ONCE or the keys that mark the end of a round. */
+const DURABILITY_RULES = [
+  '',
+  'cache:* none',
+  'cache:* none',
+  'cache:* none plain:* always',
+  'db:1 none',
+  'db:0 none',
+  'plain:* everysec db:1 none',
+  'cache:* none db:2 none',
+  '*:history:* none',
+  '*cache:* none',
+];
+
+const AT_START: Alternatives = {
+  shards: ['1', '2', '4'],
+  workers: ['1', '2'],
+  'durability-rule': DURABILITY_RULES,
+};
+
+/** Only the server that takes the commands gets these: a record must not depend on the settings of its reader. */
+const PER_ROUND: Alternatives = {
+  'history-rule': ['', '', 'plain:* 1h', 'cache:* 1h', 'db:1 1h cache:* 1s'],
+  'memory-rule': ['', '', '', 'cache:* 2kb allkeys-random', 'db:1 4kb noeviction', 'plain:* 4kb volatile-ttl'],
+  maxmemory: ['0', '0', '0', '0', '0', '0', '0', '1', '300kb'],
+  'maxmemory-policy': ['noeviction', 'allkeys-random', 'volatile-lru'],
+  'notify-keyspace-events': ['', 'KEA'],
+  'proto-max-bulk-len': ['1mb', '2mb'],
+  'hash-max-listpack-entries': ['128', '1'],
+  'set-max-intset-entries': ['512', '1'],
+  'set-max-listpack-entries': ['128', '1'],
+  'zset-max-listpack-entries': ['128', '1'],
+  'list-max-listpack-size': ['-2', '2'],
+  'stream-node-max-entries': ['100', '2'],
+};
+
+/** These end a round: otherwise eviction, and the histories of keys that expire, would change the data while it is compared. */
+export const END_OF_ROUND: Settings = { maxmemory: '0', 'memory-rule': '', 'history-rule': '' };
+
+export function drawSettings(choice: SeededChoice, alternatives: Alternatives): Settings {
+  return Object.fromEntries(Object.entries(alternatives).map(([name, values]) => [name, choice.one(values)]));
+}
+
+export function startSettings(choice: SeededChoice): Settings {
+  const fixed = { databases: String(DATABASES), 'enable-debug-command': 'yes', 'proto-max-bulk-len': '1mb', hz: '100' };
+  return { ...fixed, ...drawSettings(choice, AT_START) };
+}
+
+export function roundSettings(choice: SeededChoice): Settings {
+  return drawSettings(choice, PER_ROUND);
+}
+
+export function drawDurabilityRule(choice: SeededChoice): string {
+  return choice.one(DURABILITY_RULES);
+}
+
+/** The same settings for a command line, which takes the words of a value one by one. */
+export function asOptions(settings: Settings): Record<string, string[]> {
+  const given = Object.entries(settings).filter(([, value]) => value !== '');
+  return Object.fromEntries(given.map(([name, value]) => [name, value.split(' ')]));
+}
