@@ -4,12 +4,16 @@ import { LINK } from '../replication/replication-memory.ts';
 import type { InfoFields } from './info-fields.ts';
 import type { InfoSource } from './info-source.ts';
 
-export function replicaFields({ replication, settings, nowMs }: InfoSource, fields: InfoFields, head: number): void {
+export function replicaFields(
+  { replication, settings, monotonicMs }: InfoSource,
+  fields: InfoFields,
+  head: number,
+): void {
   const [host, port] = settings.text('replicaof').split(' ');
   const { state } = replication.link;
   const figures = replication.link.figures();
   const isUp = state === LINK.connected;
-  const secondsSince = (ms: number): number => (ms === 0 ? -1 : Math.max(Math.floor((nowMs() - ms) / 1000), 0));
+  const secondsSince = (ms: number): number => (ms === 0 ? -1 : Math.max(Math.floor((monotonicMs() - ms) / 1000), 0));
   fields.add('role', 'slave');
   fields.add('master_host', host);
   fields.add('master_port', port);

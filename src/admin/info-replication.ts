@@ -19,9 +19,9 @@ export function replication(source: InfoSource, fields: InfoFields): void {
   fields.add('connected_slaves', replicas.length);
   const mostLagSeconds = settings.number('min-replicas-max-lag');
   if (settings.number('min-replicas-to-write') > 0 && mostLagSeconds > 0)
-    fields.add('min_slaves_good_slaves', stream.replicas.countGood(mostLagSeconds, source.nowMs()));
+    fields.add('min_slaves_good_slaves', stream.replicas.countGood(mostLagSeconds, source.monotonicMs()));
   for (const [i, { ip, port, state, acked, ackedMs }] of replicas.entries()) {
-    const lag = Math.floor((source.nowMs() - ackedMs) / 1000);
+    const lag = Math.floor((source.monotonicMs() - ackedMs) / 1000);
     fields.add(`slave${i}`, `ip=${ip},port=${port},state=${state},offset=${Math.max(acked, 0)},lag=${lag}`);
   }
   fields.add('master_failover_state', FAILOVER_NAMES[stream.failover]);

@@ -72,6 +72,7 @@ export interface InfoSource {
   /** See src/shard/shard-owners.ts. */
   readonly owners: { ofShard: Int32Array; inService: number; moves: number; running(): number[] };
   readonly databases: number;
+  /** Monotonic ms. */
   readonly startedMs: number;
   readonly runId: string;
   readonly executablePath: string;
@@ -80,7 +81,7 @@ export interface InfoSource {
   readonly loading: boolean;
   /** A replica serves its old data while it loads a snapshot. */
   readonly asyncLoading: boolean;
-  /** `beganMs`: unix time. */
+  /** `beganMs`: monotonic time. */
   loadProgress(): { beganMs: number; totalBytes: number; loadedBytes: number };
   /** Estimated average time to live of keys with an expiry time, in ms. */
   averageTtl(db: number): number;
@@ -89,10 +90,12 @@ export interface InfoSource {
   latchWaits(shard: number): number;
   /** Number of fsyncs that took longer than 2 s. */
   delayedSyncs(): number;
-  /** CLIENT PAUSE. `endMs`: unix time, 0: no pause. `all`: pauses all commands, not only writes. */
+  /** CLIENT PAUSE. `endMs`: monotonic time, 0: no pause. `all`: pauses all commands, not only writes. */
   pauseState(): { endMs: number; all: boolean };
   clockMicros(): number;
   nowMs(): number;
+  /** See Clock.monotonicMs. */
+  monotonicMs(): number;
   steadyMs(): number;
 }
 
@@ -140,4 +143,9 @@ export interface InfoBlocked {
 export interface InfoCommand {
   name: string;
   ids: readonly number[];
+}
+
+/** Returns the unix ms that the system clock, as it is set now, gives a monotonic time. Rounding makes two calls agree. */
+export function unixMsOf(source: Pick<InfoSource, 'nowMs' | 'monotonicMs'>, monotonicMs: number): number {
+  return monotonicMs + Math.round((source.nowMs() - source.monotonicMs()) / 100) * 100;
 }

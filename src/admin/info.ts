@@ -47,7 +47,7 @@ function overheadBytes({ spaces }: InfoSource): number {
 }
 
 function server(source: InfoSource, fields: InfoFields, _commands: unknown, counted: Counted): void {
-  const uptime = Math.floor((source.nowMs() - source.startedMs) / 1000);
+  const uptime = Math.floor((source.monotonicMs() - source.startedMs) / 1000);
   const hz = source.settings.number('hz');
   fields.add('redis_version', REDIS_VERSION);
   fields.add('skein_version', SKEIN_VERSION);
@@ -64,12 +64,12 @@ function server(source: InfoSource, fields: InfoFields, _commands: unknown, coun
   fields.add('uptime_in_days', Math.floor(uptime / SECONDS_PER_DAY));
   fields.add('hz', hz);
   fields.add('configured_hz', hz);
-  fields.add('lru_clock', Math.floor(source.nowMs() / 1000) & 0xffffff);
+  fields.add('lru_clock', Math.floor(source.monotonicMs() / 1000) & 0xffffff);
   fields.add('executable', source.executablePath);
   fields.add('config_file', source.configFile);
   fields.add('io_threads_active', 0);
   const { shutdownMs } = source.replication;
-  if (shutdownMs !== 0) fields.add('shutdown_in_milliseconds', Math.max(shutdownMs - source.nowMs(), 0));
+  if (shutdownMs !== 0) fields.add('shutdown_in_milliseconds', Math.max(shutdownMs - source.monotonicMs(), 0));
   fields.add('workers', source.owners.inService);
   fields.add('workers_retiring', source.owners.running().length - source.owners.inService);
   fields.add('shards', source.shards);
@@ -97,7 +97,7 @@ function clients(source: InfoSource, fields: InfoFields): void {
   const pause = source.pauseState();
   fields.add('paused_reason', pause.endMs === 0 ? 'none' : 'client_pause');
   fields.add('paused_actions', pause.endMs === 0 ? 'none' : pause.all ? 'all' : 'write');
-  fields.add('paused_timeout_milliseconds', pause.endMs === 0 ? 0 : Math.max(0, pause.endMs - source.nowMs()));
+  fields.add('paused_timeout_milliseconds', pause.endMs === 0 ? 0 : Math.max(0, pause.endMs - source.monotonicMs()));
   fields.add('fixed_clients', source.counters.sum('fixedConnections'));
   fields.add('serving_workers', source.counters.sum('servingWorkers'));
   for (const worker of source.owners.running()) {
@@ -190,7 +190,7 @@ function memoryRules({ settings, spaces }: InfoSource, fields: InfoFields): void
 
 function loading(source: InfoSource, fields: InfoFields): void {
   const { beganMs, totalBytes, loadedBytes } = source.loadProgress();
-  const elapsedSeconds = beganMs === 0 ? 0 : Math.floor((source.nowMs() - beganMs) / 1000);
+  const elapsedSeconds = beganMs === 0 ? 0 : Math.floor((source.monotonicMs() - beganMs) / 1000);
   fields.add('loading_start_time', Math.floor(beganMs / 1000));
   fields.add('loading_total_bytes', totalBytes);
   fields.add('loading_loaded_bytes', loadedBytes);
@@ -217,7 +217,7 @@ function persistence(source: InfoSource, fields: InfoFields): void {
   fields.add('rdb_last_save_time', Math.floor(saves[SAVE.lastSaveMs] / 1000));
   fields.add('rdb_last_bgsave_status', saves[SAVE.failed] === 0 ? 'ok' : 'err');
   fields.add('rdb_last_bgsave_time_sec', saves[SAVE.lastSeconds]);
-  fields.add('rdb_current_bgsave_time_sec', begunMs === 0 ? -1 : Math.floor((source.nowMs() - begunMs) / 1000));
+  fields.add('rdb_current_bgsave_time_sec', begunMs === 0 ? -1 : Math.floor((source.monotonicMs() - begunMs) / 1000));
   fields.add('rdb_saves', saves[SAVE.saves]);
   fields.add('rdb_last_cow_size', saves[SAVE.lastKeptBytes]);
   fields.add('rdb_last_load_keys_expired', saves[SAVE.expiredKeys]);
@@ -234,7 +234,10 @@ function persistence(source: InfoSource, fields: InfoFields): void {
   fields.add('aof_rewrite_in_progress', rewriteMs === 0 ? 0 : 1);
   fields.add('aof_rewrite_scheduled', saves[SAVE.rewriteScheduled]);
   fields.add('aof_last_rewrite_time_sec', saves[SAVE.rewriteLastSeconds]);
-  fields.add('aof_current_rewrite_time_sec', rewriteMs === 0 ? -1 : Math.floor((source.nowMs() - rewriteMs) / 1000));
+  fields.add(
+    'aof_current_rewrite_time_sec',
+    rewriteMs === 0 ? -1 : Math.floor((source.monotonicMs() - rewriteMs) / 1000),
+  );
   fields.add('aof_last_bgrewrite_status', saves[SAVE.rewriteFailed] === 0 ? 'ok' : 'err');
   fields.add('aof_rewrites', saves[SAVE.rewrites]);
   fields.add('aof_last_write_status', source.diskBroken() ? 'err' : 'ok');
@@ -309,8 +312,8 @@ function stats(source: InfoSource, fields: InfoFields): void {
   fields.add('total_connections_received', counters.sum('connectionsReceived'));
   fields.add('total_commands_processed', counters.sum('commandsProcessed'));
   fields.add('instantaneous_ops_per_sec', samples.opsPerSecond());
-  fields.add('total_eviction_exceeded_time', Math.round(samples.totalExceededMs(source.nowMs())));
-  fields.add('current_eviction_exceeded_time', Math.round(samples.exceededMs(source.nowMs())));
+  fields.add('total_eviction_exceeded_time', Math.round(samples.totalExceededMs(source.monotonicMs())));
+  fields.add('current_eviction_exceeded_time', Math.round(samples.exceededMs(source.monotonicMs())));
   fields.add('total_net_input_bytes', counters.sum('netInputBytes'));
   fields.add('total_net_output_bytes', counters.sum('netOutputBytes'));
   fields.add('instantaneous_input_kbps', (samples.inputBytesPerSecond() / 1024).toFixed(2));

@@ -7,7 +7,7 @@ export const SAVE = {
   lastSaveMs: 0,
   /** 1: the last snapshot failed. */
   failed: 1,
-  /** Unix ms when the current snapshot began; 0: there is none. */
+  /** Monotonic ms when the current snapshot began; 0: there is none. */
   begunMs: 2,
   /** Duration of the last snapshot; -1: there was none. */
   lastSeconds: 3,

@@ -71,7 +71,7 @@ export class CommandContext {
   readonly counters: Float64Array;
   private readonly random: () => number;
 
-  /** Unix ms. Constant during an operation, and never runs backwards within a shard (rule "time per shard"). */
+  /** Unix ms. Constant during an operation, and never before the time of its shards (rule "time per shard"). */
   nowMs = 0;
   db = 0;
   args: Args;
@@ -118,6 +118,8 @@ export class CommandContext {
   readonly admitted: Uint8Array;
   /** By shard: Int32 words of its header. SHARD.interest tells whether clients wait for keys or watch them. */
   headerWords: readonly Int32Array[] = [];
+  /** By shard: the SHARD_F64 words of its header. */
+  headerTimes: readonly Float64Array[] = [];
   /** Is notified of changes; null: no client can wait, watch or subscribe (replay, tests). */
   listeners: ChangeListeners | null = null;
   /** Bits of INTEREST and NOTIFY, read when the operation began. 0: no client needs to know which keys change, so none are collected. */

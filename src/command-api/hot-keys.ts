@@ -46,6 +46,7 @@ export interface HotKeysOptions {
 
 export interface HotKeysReport extends Pick<HotKeysOptions, 'byTime' | 'byTraffic' | 'ratio'> {
   isTracking: boolean;
+  /** Monotonic ms. */
   beganMs: number;
   durationMs: number;
   /** Microseconds of CPU time of the process. */

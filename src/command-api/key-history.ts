@@ -19,6 +19,7 @@ import { historyKey } from '../keyspace/own-keys.ts';
 import { RDB_VERSION } from '../keyspace/rdb-types.ts';
 import { RdbValueWriter } from '../keyspace/rdb-value-writer.ts';
 import { Args } from '../resp/args.ts';
+import { SHARD_F64 } from '../shard/shared-memory.ts';
 import type { CommandContext } from './command-context.ts';
 
 /** Each change copies the whole value under the latch. Larger values are not kept. */
@@ -27,6 +28,8 @@ const MOST_ELEMENTS = 10_000;
 const ELEMENTS_PER_STEP = 16;
 const SLACK_BYTES = 512 * 1024;
 const FIELDS = 3;
+/** Histories begin anew when the clock is set back by more. A smaller step blurs their times, as a failover between two clocks does. */
+export const MAX_HISTORY_BLUR_MS = 5000;
 
 /** `value` is latin1. */
 export interface OldValue {
@@ -89,6 +92,10 @@ export function addToHistory(ctx: CommandContext, entry: HistoryEntry): void {
   const hash = ks.hasher.hash(name, 0, name.length);
   let h = ks.find(db, hash, name, 0, name.length);
   if (name.length > MAX_KEY_BYTES || (h !== 0 && ks.typeOf(h) !== TYPE_STREAM)) return;
+  if (h !== 0 && isOutdated(ctx, ks, h)) {
+    removeHistory(ctx, entry, h);
+    h = 0;
+  }
   let root = h === 0 ? 0 : ks.structure(h);
   const fields = fieldsOf(ctx, entry, root, entry.old) ?? fieldsOf(ctx, entry, root, NOT_KEPT);
   if (fields === null || !chooseId(ks, root, ctx.nowMs)) return;
@@ -102,6 +109,22 @@ export function addToHistory(ctx: CommandContext, entry: HistoryEntry): void {
   else h = ks.setDeadline(db, h, deadline);
   record(ctx, entry, h, fields);
   ctx.signalKeyEvent(ks, db, name, 0, name.length, STREAM_EVENT.xadd);
+}
+
+/** Was the history in entry `h` written before the shard's time was set back, at a time that has not come again yet? */
+function isOutdated(ctx: CommandContext, ks: Keyspace, h: number): boolean {
+  const f64 = ctx.headerTimes[ks.shard];
+  if (f64[SHARD_F64.setBackToMs] === 0) return false;
+  ks.values.streams.loadId(ks.structure(h), STREAM_LAST_ID, otherId);
+  id.setMs(f64[SHARD_F64.newestMs] + MAX_HISTORY_BLUR_MS);
+  return otherId.compare(id) > 0;
+}
+
+function removeHistory(ctx: CommandContext, { ks, db, name }: HistoryEntry, h: number): void {
+  const removal = ctx.recordOnEntry(ks, db, h, 2);
+  removal.argText('DEL');
+  removal.arg(name, 0, name.length);
+  ks.remove(db, h);
 }
 
 /** False: a client has used up the ids. */
@@ -127,12 +150,19 @@ function record(ctx: CommandContext, { ks, db, name }: HistoryEntry, h: number, 
 }
 
 /** What a key was at the end of millisecond `atMs`. Null: it has not changed since. */
-export function valueInHistory(ks: Keyspace, db: number, key: Buffer, atMs: number): OldValue | null {
+export function valueInHistory(
+  ctx: CommandContext,
+  ks: Keyspace,
+  db: number,
+  key: Buffer,
+  atMs: number,
+): OldValue | null {
   const name = historyKey(key, 0, key.length);
   if (name.length > MAX_KEY_BYTES) return NOT_KEPT;
   const h = ks.find(db, ks.hasher.hash(name, 0, name.length), name, 0, name.length);
   if (h === 0) return null;
   if (ks.typeOf(h) !== TYPE_STREAM) return NOT_KEPT;
+  if (isOutdated(ctx, ks, h)) return null;
   const { streams } = ks.values;
   const { cursor } = streams;
   id.setMs(atMs + 1);

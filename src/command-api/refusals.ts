@@ -24,5 +24,5 @@ export function noteRefusal(
   const info = clients.read(session.record);
   const context: RefusalContext = inScript ? 'lua' : session.multi === null ? 'toplevel' : 'multi';
   const client = info === null ? '' : clientLine(info, commands, session.nowMs);
-  aclLog.add({ reason, context, object, user, client }, session.nowMs, settings.number('acllog-max-len'));
+  aclLog.add({ reason, context, object, user, client }, session.server.nowMs(), settings.number('acllog-max-len'));
 }

@@ -141,7 +141,7 @@ export class Session implements Listener {
   /** The node to whose port the client has connected (cluster-ports). It stays at that node's worker. -1: another port. */
   nodePort = -1;
   createdMs = 0;
-  /** Unix ms when the batch began. */
+  /** Monotonic ms when the batch began (Clock.monotonicMs). */
   nowMs = 0;
   /** Command.id of the last command, -1 before the first. */
   lastCommand = -1;

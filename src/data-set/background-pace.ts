@@ -52,13 +52,13 @@ export class BackgroundPace implements SnapshotPace {
   }
 
   private sleep(ms: number): void {
-    this.access.heartbeats.beat(this.thread, systemClock.wallMs());
+    this.access.heartbeats.beat(this.thread, systemClock.monotonicMs());
     Atomics.wait(this.sleepWord, 0, 0, ms);
   }
 
   /** Called again and again while the thread waits for replicas. Throws SnapshotStopped if the snapshot must end. */
   whileWaiting(): void {
-    this.access.heartbeats.beat(this.thread, systemClock.wallMs());
+    this.access.heartbeats.beat(this.thread, systemClock.monotonicMs());
     if (this.saves[SAVE.stop] !== 0) throw new SnapshotStopped();
   }
 

@@ -83,7 +83,7 @@ export async function trackRewrite(
   { host, saves, log }: Pick<RewriteParts, 'host' | 'saves' | 'log'>,
   rewrite: () => Promise<string | null>,
 ): Promise<string | null> {
-  const begunMs = host.clock.wallMs();
+  const begunMs = host.clock.monotonicMs();
   saves[SAVE.rewriteBegunMs] = begunMs;
   let problem: string | null = null;
   try {
@@ -94,7 +94,7 @@ export async function trackRewrite(
     problem = error.message;
   }
   saves[SAVE.rewriteBegunMs] = 0;
-  saves[SAVE.rewriteLastSeconds] = Math.round((host.clock.wallMs() - begunMs) / 1000);
+  saves[SAVE.rewriteLastSeconds] = Math.round((host.clock.monotonicMs() - begunMs) / 1000);
   if (problem !== STOPPED) saves[SAVE.rewriteFailed] = problem === null ? 0 : 1;
   if (problem === null) saves[SAVE.rewrites]++;
   else log.line('warning', `Background AOF rewrite failed: ${problem}`);

@@ -42,7 +42,7 @@ export async function replayShards(shards: readonly ReplayRequest[], loaders: Lo
   const begunMs = systemClock.steadyMs();
   let commands = 0;
   for (const { shard, files } of shards)
-    beginShardLoad(access.headers[shard], systemClock.wallMs(), bytesToReplay(files));
+    beginShardLoad(access.headers[shard], systemClock.monotonicMs(), bytesToReplay(files));
   await Promise.all(
     shards.map(async ({ shard, files }) => {
       const worker = loaderOf(shard, loadingWorkers(access));
@@ -76,7 +76,8 @@ export async function loadRdbFile(path: string, rules: RdbRules, loaders: Loader
   const begunMs = systemClock.steadyMs();
   const { size } = statSync(path);
   const count = loadingWorkers(access);
-  for (let worker = 0; worker < count; worker++) beginShardLoad(access.headers[worker], systemClock.wallMs(), size);
+  for (let worker = 0; worker < count; worker++)
+    beginShardLoad(access.headers[worker], systemClock.monotonicMs(), size);
   const parts = await Promise.all(
     Array.from({ length: count }, async (_, worker) => {
       const done = supervisor.next(worker, 'rdb-loaded');
@@ -120,7 +121,7 @@ export async function loadRecordsFile(request: RecordsRequest, loaders: Loaders)
   const { supervisor, access, log } = loaders;
   const { path, from } = request;
   const begunMs = systemClock.steadyMs();
-  beginShardLoad(access.headers[0], systemClock.wallMs(), statSync(path).size - from);
+  beginShardLoad(access.headers[0], systemClock.monotonicMs(), statSync(path).size - from);
   const done = supervisor.next(0, 'records-loaded');
   supervisor.send(0, { kind: 'load-records', ...request });
   const { records, size, loadedTo, leftOut, failed } = (await done).loaded;

@@ -147,13 +147,13 @@ export class Saving {
 
   /** Starts a snapshot if a save point is due. */
   private checkSavePoints(): void {
-    const { host, settings, saves, snapshots, log } = this.parts;
-    const nowMs = host.clock.wallMs();
+    const { host, settings, snapshots, log } = this.parts;
+    const nowMs = host.clock.monotonicMs();
     const changes = snapshots.unsavedChanges();
     if (changes === 0 || nowMs - snapshots.lastFailureMs < SAVE_RETRY_MS) return;
     const words = settings.text('save').split(' ');
     for (let i = 0; i + 1 < words.length; i += 2) {
-      if (changes < Number(words[i + 1]) || nowMs - saves[SAVE.lastSaveMs] <= Number(words[i]) * 1000) continue;
+      if (changes < Number(words[i + 1]) || nowMs - snapshots.lastSaveMs <= Number(words[i]) * 1000) continue;
       log.line('notice', `${words[i + 1]} changes in ${words[i]} seconds. Saving...`);
       host.watch(snapshots.save(() => {}));
       return;

@@ -76,17 +76,20 @@ export interface Cut {
 }
 
 export class Snapshots {
-  /** Unix ms of the last failed save. */
+  /** Monotonic ms of the last failed save. */
   lastFailureMs = Number.NEGATIVE_INFINITY;
   private readonly parts: SnapshotParts;
   private readonly background: BackgroundThread;
+  /** Monotonic ms when the last successful save began; at first, of the start. */
+  lastSaveMs: number;
   private readonly nowMs: () => number;
   private busy = false;
 
   constructor(parts: SnapshotParts) {
     this.parts = parts;
     this.background = new BackgroundThread(parts.host);
-    this.nowMs = parts.host.clock.wallMs;
+    this.nowMs = parts.host.clock.monotonicMs;
+    this.lastSaveMs = this.nowMs();
   }
 
   /** Is a snapshot of any kind under way? */
@@ -106,6 +109,7 @@ export class Snapshots {
   async save(started: () => void, inBackground = true): Promise<string | null> {
     const { settings, access, log, saves } = this.parts;
     const begunMs = this.nowMs();
+    const begunUnixMs = this.parts.host.clock.wallMs();
     saves[SAVE.begunMs] = begunMs;
     const name = settings.path('dbfilename');
     let cut: Cut | null;
@@ -132,7 +136,8 @@ export class Snapshots {
     }
     if (result.problem !== '') return this.noteFailure(result.problem, inBackground);
     await this.noteOutcome(false);
-    saves[SAVE.lastSaveMs] = begunMs;
+    saves[SAVE.lastSaveMs] = begunUnixMs;
+    this.lastSaveMs = begunMs;
     saves[SAVE.changesThen] = cut.changes;
     saves[SAVE.saves]++;
     saves[SAVE.lastKeptBytes] = result.keptBytes;

@@ -175,7 +175,7 @@ export class WorkerLoader {
 
   private rdbParts(owns: (shard: number) => boolean, nowMs: number, header: ShardHeader): RdbLoadParts {
     const { spaces, latches, shardOfSlot } = this.parts.access;
-    const clockMs = this.parts.host.clock.wallMs();
+    const clockMs = this.parts.host.clock.monotonicMs();
     const { hasher } = spaces[0];
     const { library } = this.parts;
     const progress = (bytes: number, entries: number): void => {

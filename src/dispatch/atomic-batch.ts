@@ -109,8 +109,13 @@ export class AtomicBatch {
     if (waits ? !executor.latching.acquireWaiting(priority) : !executor.latching.acquire()) return BUSY;
     if (!executor.checkState()) return GATE;
     for (let i = 0; i < count; i++) if (this.isSettling(latched[i])) return executor.giveWay();
+    const now = executor.enterShards();
+    if (executor.isAhead && executor.waitsForTime(writes, now)) {
+      executor.latching.release();
+      return BUSY;
+    }
     this.latchedCount = count;
-    this.begin(reply);
+    this.begin(reply, now);
     return DONE;
   }
 
@@ -123,9 +128,9 @@ export class AtomicBatch {
     return (this.ctx.headerWords[shard][SHARD.interest] & INTEREST.settling) !== 0;
   }
 
-  private begin(reply: ReplyWriter): void {
+  private begin(reply: ReplyWriter, now: number): void {
     const { executor, ctx } = this;
-    ctx.begin(ctx.args, reply, 0, executor.enterShards(), false);
+    ctx.begin(ctx.args, reply, 0, now, false);
     for (let i = 0; i < ctx.heldCount; i++) executor.touch(ctx.held[i]);
     ctx.isBatch = true;
     ctx.mayBlock = false;
@@ -175,7 +180,7 @@ export class AtomicBatch {
 
   /**
    * Tries to latch more shards for the running batch, without waiting (rule "scripts can be undone"). False: one was busy, and nothing has
-   * changed. A shard whose time is later than that of the batch cannot join it (rule "time per shard").
+   * changed. A shard cannot join a batch whose time is before its own, or ahead of the clock (rule "time per shard").
    */
   tryLatchMore(shards: Int32Array, count: number): boolean {
     const { latched, latchedMark } = this;
@@ -186,14 +191,14 @@ export class AtomicBatch {
       if (!this.executor.latching.latches[shard].tryAcquire()) return this.releaseFrom(before);
       latched[this.latchedCount++] = shard;
       latchedMark[shard] = 1;
-      if (this.executor.f64s[shard][NEWEST_MS] > this.ctx.nowMs) return this.releaseFrom(before);
+      if (!this.executor.time.canJoin(shard, this.ctx.nowMs)) return this.releaseFrom(before);
       if (this.isSettling(shard)) return this.releaseFrom(before);
     }
     // a script without keys held no latch so far, so a replica or a pause may have come (rule "decide under the latch")
     if (before === 0 && !(this.executor.isStateUnchanged() && this.ctx.isCurrent())) return this.releaseFrom(0);
     // the slot table changes without latches
     if (this.ctx.slots !== null && !this.executor.isStateUnchanged()) return this.releaseFrom(before);
-    const clock = this.executor.usageBitsAt(this.ctx.nowMs);
+    const clock = this.executor.usageStamp();
     for (let i = before; i < this.latchedCount; i++) {
       this.executor.f64s[latched[i]][NEWEST_MS] = this.ctx.nowMs;
       this.ctx.spaces[latched[i]].clock = clock;

@@ -70,7 +70,7 @@ export class BlockedClients implements WaitingClients {
   /** By session id. Includes clients that have disconnected, until their SERVED message arrives. */
   private readonly blocked = new Map<number, BlockedCommand>();
   private readonly deadlines = new DeadlineQueue<BlockedCommand>();
-  /** When `expire` will be called, unix ms. */
+  /** When `expire` will be called, monotonic ms. */
   private scheduledMs = NEVER_MS;
   /** Commands with `awaited`. */
   private readonly asking = new Set<BlockedCommand>();
@@ -83,7 +83,7 @@ export class BlockedClients implements WaitingClients {
     /** This thread's worker number. */
     worker: number;
     nowMs: () => number;
-    /** Schedules a call of `expire` at this unix ms or somewhat later; replaces the previous schedule. */
+    /** Schedules a call of `expire` at this monotonic ms or somewhat later; replaces the previous schedule. */
     schedule: (atMs: number) => void;
     cleanup: DeferredCleanup;
   }) {

@@ -60,8 +60,12 @@ export interface WorkerParts {
   random32: () => number;
   /** Unix ms. */
   nowMs: () => number;
+  /** See Clock.monotonicMs. */
+  monotonicMs: () => number;
+  /** See ExecutorParts. */
+  awaitShardTime?: () => void;
   steadyMs: () => number;
-  /** Schedules a call of `blocked.expire` at this unix ms or somewhat later; replaces the previous schedule. */
+  /** Schedules a call of `blocked.expire` at this monotonic ms or somewhat later; replaces the previous schedule. */
   scheduleBlocked: (atMs: number) => void;
   awaitJournal: ExecutorParts['awaitJournal'];
   fail: ExecutorParts['fail'];
@@ -153,7 +157,7 @@ export function createWorker(parts: WorkerParts): Worker {
   const queues = interests.map((table) => new WaiterQueues(table));
   const blocked = new BlockedClients({
     ...{ queues, latches: access.latches, clients, cleanup, worker: rings.worker },
-    nowMs: parts.nowMs,
+    nowMs: parts.monotonicMs,
     schedule: parts.scheduleBlocked,
   });
   // blocked clients are served while another command runs

@@ -1,7 +1,7 @@
 /** Items with deadlines, the earliest first. A binary heap in which each item knows its place, so that any item can be removed. */
 
 export interface Due {
-  /** Unix ms. */
+  /** Monotonic ms. */
   deadlineMs: number;
   /** Its place in the queue, or -1. The queue sets it. */
   place: number;

@@ -539,7 +539,8 @@ export class Dispatcher {
   /** Runs a command that has waited, as if it had just arrived. The caller has cleared `session.parked`. */
   readonly dispatchAgain = (session: Session, args: Args): void => {
     const { reply } = this;
-    this.executor.clockMs = session.nowMs = this.server.nowMs();
+    this.executor.clockMs = this.server.nowMs();
+    session.nowMs = this.server.monotonicMs();
     const start = reply.mark();
     const kept = reply.resp;
     reply.resp = session.resp;

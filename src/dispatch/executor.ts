@@ -36,17 +36,19 @@ import { KeyLocks } from './key-locks.ts';
 import type { MemoryBudget } from './memory-budget.ts';
 import { VersionedCommands } from './modes/versioned-commands.ts';
 import { ShardRouter } from './shard-router.ts';
+import { ShardTime, TOLERANCE_MS } from './shard-time.ts';
 import { ShownKeys } from './shown-keys.ts';
 
 /** Outcomes of `execute`. */
 export const DONE = 0;
-/** A latch is busy, or a key is locked; nothing has happened. */
+/** A latch is busy, a key is locked, or a shard is ahead of the clock; nothing has happened. */
 export const BUSY = 1;
 /** The state of the server has changed since the gate; nothing has happened. */
 export const GATE = 2;
 
 // a constant of this module is an immediate in compiled code, a field of an imported object is not
 const NEWEST_MS = SHARD_F64.newestMs;
+const TOLERANCE = TOLERANCE_MS;
 const MAX_LATCHED_BYTES = MAX_LATCHED_COPY_BYTES;
 const DENY_OOM = FLAG.denyoom;
 const READONLY = FLAG.readonly;
@@ -76,6 +78,11 @@ export interface ExecutorParts extends CommandLatchParts {
   memory: MemoryBudget;
   /** Rings this thread's doorbell when the journal has caught up. `stamps`: pairs of shard and position that must be synced soon. */
   awaitJournal: (stamps?: readonly number[]) => void;
+  /** Reads the system clock, in unix ms. */
+  nowMs: () => number;
+  steadyMs: () => number;
+  /** Has this thread maintain the shards that are ahead of the clock, and then rings its doorbell. */
+  awaitShardTime?: () => void;
   /** Ends the process; never returns. */
   fail: (error: unknown) => never;
 }
@@ -97,7 +104,11 @@ export class Executor {
   guard: (() => boolean) | null = null;
   /** Clock of the batch. */
   clockMs = 0;
+  readonly time: ShardTime;
+  /** Set by `enterShards`: a shard of the operation is ahead of the clock (shard-time.ts). */
+  isAhead = false;
   readonly memory: MemoryBudget;
+  private readonly awaitShardTime: (() => void) | undefined;
   private readonly journals: readonly Journal[];
   private readonly shown: ShownKeys;
   private readonly headers: readonly ShardHeader[];
@@ -106,9 +117,6 @@ export class Executor {
   /** The error if `reserve` returned false. */
   private roomError: string = ERR.OOM;
   private readonly usage: KeyUsage;
-  private usageBitsMs = -1;
-  private usageMode = 0;
-  private usageBits = 0;
 
   constructor(parts: ExecutorParts) {
     const { ctx } = parts;
@@ -128,7 +136,9 @@ export class Executor {
     this.fail = parts.fail;
     this.journals = parts.journals;
     this.headers = parts.headers;
-    this.f64s = parts.headers.map((header) => header.f64);
+    this.f64s = ctx.headerTimes = parts.headers.map((header) => header.f64);
+    this.time = new ShardTime(parts, this.f64s);
+    this.awaitShardTime = parts.awaitShardTime;
     this.stateWords = ctx.process = parts.process;
     ctx.headerWords = parts.headers.map((header) => header.i32);
   }
@@ -180,7 +190,12 @@ export class Executor {
   private runHeld(command: Command, args: Args, reply: ReplyWriter, db: number, noTouch: boolean): number {
     if (!this.checkState()) return GATE;
     const { ctx, batch } = this;
-    ctx.begin(args, reply, db, this.enterShards(), noTouch);
+    const now = this.enterShards();
+    if (this.isAhead && this.waitsForTime(command.isWrite, now)) {
+      this.latching.release();
+      return BUSY;
+    }
+    ctx.begin(args, reply, db, now, noTouch);
     if (ctx.rules !== null) this.touchRuled(command, args);
     else for (let i = 0; i < ctx.heldCount; i++) this.touch(ctx.held[i]);
     if ((ctx.listening & OBSTACLES) !== 0) {
@@ -217,6 +232,7 @@ export class Executor {
     const mutations = this.mutations();
     const { changes } = ctx;
     const additions = changes === null ? 0 : changes.additions;
+    if (this.isAhead && command.isWrite && this.time.appliesRecords) this.time.noteRecord(command, args);
     try {
       if ((ctx.writes = command.isWrite) && !this.reserve(command, args)) reply.error(this.roomError);
       else if (this.stateWords[VERSIONING] !== 0) this.versioned.run(command, args, reply);
@@ -354,16 +370,56 @@ export class Executor {
   enterShards(): number {
     const { f64s } = this;
     const { held, heldCount } = this.ctx;
-    let now = this.clockMs;
-    for (let i = 0; i < heldCount; i++) now = Math.max(now, f64s[held[i]][NEWEST_MS]);
+    const { clockMs } = this;
+    let now = clockMs;
+    this.isAhead = false;
+    for (let i = 0; i < heldCount; i++) {
+      const newestMs = f64s[held[i]][NEWEST_MS];
+      if (Math.abs(newestMs - clockMs) > TOLERANCE && !this.isReplay) return this.enterByClock();
+      now = Math.max(now, newestMs);
+    }
     this.enterAt(now);
     return now;
   }
 
+  /** A journal is replayed at time 0, whatever the clock shows. */
+  private get isReplay(): boolean {
+    return this.ctx.replaysRecords && !this.ctx.obeysMaster;
+  }
+
+  /** As enterShards, if a shard's time is far from the clock of the batch: the shard was idle, the batch is old, or the clock was set. */
+  private enterByClock(): number {
+    const { ctx, time } = this;
+    const now = time.advanceHeld();
+    this.clockMs = time.clockMs;
+    for (let i = 0; i < ctx.heldCount; i++) this.isAhead ||= time.isAhead(ctx.held[i]);
+    if (!this.isAhead) {
+      this.enterAt(now);
+      return now;
+    }
+    for (let i = 0; i < ctx.heldCount; i++) {
+      const shard = ctx.held[i];
+      // The old time must not spread to shards that follow the clock again.
+      if (time.isAhead(shard) && !time.appliesRecords) this.f64s[shard][NEWEST_MS] = now;
+      ctx.spaces[shard].clock = this.usageStamp();
+    }
+    return time.appliesRecords ? this.clockMs : now;
+  }
+
+  /**
+   * Must an operation wait whose shards are ahead of the clock, at the unix time `now`? A write must, because its deadlines would count from
+   * the old time. After true the caller releases the latches, and the doorbell will ring.
+   */
+  waitsForTime(writes: boolean, now: number): boolean {
+    if (this.time.appliesRecords || !(writes || this.time.hidesLiveKeys(now))) return false;
+    this.awaitShardTime?.();
+    return true;
+  }
+
   /** Sets the time of the held shards. */
-  enterAt(now: number): void {
+  private enterAt(now: number): void {
     const { ctx, f64s } = this;
-    const clock = this.usageBitsAt(now);
+    const clock = this.usageStamp();
     for (let i = 0; i < ctx.heldCount; i++) {
       const shard = ctx.held[i];
       f64s[shard][NEWEST_MS] = now;
@@ -371,15 +427,10 @@ export class Executor {
     }
   }
 
-  /** Usage bits of keys that are used at `ms`. 0: a record is replayed (`CommandContext.usedMs`). */
-  usageBitsAt(ms: number): number {
+  /** Returns the usage bits of keys that are used now. */
+  usageStamp(): number {
     const { usage } = this;
-    if (ms !== this.usageBitsMs || usage.mode !== this.usageMode) {
-      this.usageBitsMs = ms;
-      this.usageMode = usage.mode;
-      this.usageBits = usage.stampAt(Math.floor((ms === 0 ? this.ctx.loadedMs : ms) / 1000));
-    }
-    return this.usageBits;
+    return usage.stampAt(usage.seconds);
   }
 
   // ---- what may have changed since the gate

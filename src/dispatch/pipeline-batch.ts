@@ -233,7 +233,7 @@ export class PipelineBatch {
     );
   }
 
-  /** Takes the latch and begins the batch. False: the latch is busy, or clients must be notified of changes in this shard. */
+  /** Takes the latch and begins the batch. False: the latch is busy, or the commands need more than a batch does for them. */
   private open(session: Session, shard: number, args: Args): boolean {
     const { executor, ctx } = this;
     ctx.held[0] = shard;
@@ -243,7 +243,7 @@ export class PipelineBatch {
     if (!executor.checkState()) return false;
     const now = executor.enterShards();
     ctx.begin(args, this.reply, session.db, now, session.noTouch);
-    if (ctx.rules !== null || ctx.listening !== 0) {
+    if (ctx.rules !== null || ctx.listening !== 0 || executor.isAhead) {
       executor.latching.latches[shard].release();
       return false;
     }

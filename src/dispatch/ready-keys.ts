@@ -27,7 +27,7 @@ import { TYPE_LIST, TYPE_SORTED_SET, TYPE_STREAM } from '../keyspace/entry.ts';
 import { SERVED_KIND, type Served } from '../messages/ring-messages.ts';
 import { Args } from '../resp/args.ts';
 import { ReplyWriter } from '../resp/reply-writer.ts';
-import { INTEREST, PROCESS, SHARD, SHARD_F64, STATE } from '../shard/shared-memory.ts';
+import { INTEREST, PROCESS, SHARD, STATE } from '../shard/shared-memory.ts';
 import { REQUEST_OPTION, WAITER_KIND, type WaiterQueues, type WaiterRequest } from '../shard/waiter-queues.ts';
 import { ROLE_CHANGED, WAITERS_PER_PIECE } from './blocked-clients.ts';
 import type { Executor } from './executor.ts';
@@ -152,15 +152,16 @@ export class ReadyKeys {
 
   /** Serves the clients of ready keys, under the latches of `by`, whose effects are published. */
   serve(by: CommandContext): void {
-    const { ctx, executor } = this;
+    const { executor } = this;
     if (this.serving || this.head === this.readyEntries.length) return;
     this.serving = true;
     const held = by.held.slice(0, by.heldCount);
     // the command may have taken long: clients do not get a key that has expired meanwhile, as in Redis
-    const nowMs = (ctx.nowMs = Math.max(by.nowMs, this.nowMs()));
+    executor.clockMs = this.nowMs();
     for (const shard of held) this.latched[shard] = 1;
     while (this.head < this.readyEntries.length) {
       const at = this.head++;
+      const nowMs = executor.time.advance(this.readyShards[at], executor.clockMs);
       this.serveKey(this.readyShards[at], this.readyEntries[at], nowMs);
     }
     this.head = this.readyShards.length = this.readyEntries.length = 0;
@@ -180,7 +181,7 @@ export class ReadyKeys {
     for (let waiter = queues.first(entry); waiter !== 0; ) {
       const h = queues.keyOf(entry, nowMs);
       const type = h === 0 ? ABSENT : ks.typeOf(h);
-      if (h === 0) this.removeIfExpired(shard, entry);
+      if (h === 0) this.removeIfExpired(shard, entry, nowMs);
       if (type === ABSENT && !queues.isEndAwaited(entry)) break;
       const next = queues.next(waiter);
       const kind = queues.kindOf(waiter);
@@ -198,7 +199,7 @@ export class ReadyKeys {
   }
 
   /** For a key that counts as absent. Like any look-up, this one removes it if it has only expired. */
-  private removeIfExpired(shard: number, entry: number): void {
+  private removeIfExpired(shard: number, entry: number, nowMs: number): void {
     const { ctx, executor } = this;
     const queues = this.queues[shard];
     const db = queues.databaseOf(entry);
@@ -206,7 +207,7 @@ export class ReadyKeys {
     if (h === 0) return;
     ctx.held[0] = shard;
     ctx.heldCount = 1;
-    ctx.begin(this.args, this.reply, db, ctx.nowMs, true);
+    ctx.begin(this.args, this.reply, db, nowMs, true);
     ctx.writes = false;
     removeExpiredKey(ctx, queues.table.ks, db, h);
     ctx.stageEffects(null);
@@ -233,7 +234,8 @@ export class ReadyKeys {
     reply.rewind(0);
     reply.resp = (who.options & REQUEST_OPTION.resp3) !== 0 ? 3 : 2;
     const isReady = command.spec.isReady;
-    if (refusal === null && isReady !== undefined && !isReady(ctx, args)) {
+    const waitsForTime = executor.isAhead && executor.waitsForTime(command.isWrite, ctx.nowMs);
+    if (refusal === null && !waitsForTime && isReady !== undefined && !isReady(ctx, args)) {
       this.publishExpired();
       return SKIPPED;
     }
@@ -242,7 +244,8 @@ export class ReadyKeys {
       return SKIPPED;
     }
     const began = this.steadyMs();
-    const mustWait = (ctx.listening & INTEREST.locks) !== 0 && executor.locks.stopCommand(command, args);
+    const mustWait =
+      waitsForTime || ((ctx.listening & INTEREST.locks) !== 0 && executor.locks.stopCommand(command, args));
     if (refusal !== null) reply.error(refusal);
     else if (mustWait) this.publishExpired();
     else this.run(command);
@@ -318,10 +321,7 @@ export class ReadyKeys {
   /** Begins the client's command. Its time is not before that of its shards (rule "time per shard"). */
   private begin(): void {
     const { executor, ctx, args, reply, who } = this;
-    let now = ctx.nowMs;
-    for (let i = 0; i < ctx.heldCount; i++) now = Math.max(now, executor.f64s[ctx.held[i]][SHARD_F64.newestMs]);
-    ctx.begin(args, reply, who.db, now, (who.options & REQUEST_OPTION.noTouch) !== 0);
-    executor.enterAt(now);
+    ctx.begin(args, reply, who.db, executor.enterShards(), (who.options & REQUEST_OPTION.noTouch) !== 0);
     // `isReady` only reads
     ctx.writes = false;
     ctx.reads?.beginForwarded(who.record, who.worker, (who.options & REQUEST_OPTION.tracks) !== 0);

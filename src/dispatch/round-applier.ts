@@ -9,6 +9,7 @@ import { BadRoundError, partsOfRound, type RoundPart, timeOfRound } from '../raf
 import type { Args } from '../resp/args.ts';
 import { ReplyWriter } from '../resp/reply-writer.ts';
 import { RequestReader } from '../resp/request-reader.ts';
+import { SHARD_F64 } from '../shard/shared-memory.ts';
 import type { Executor } from './executor.ts';
 import { PipelineReader } from './pipeline-reader.ts';
 
@@ -42,15 +43,32 @@ export class RoundApplier {
     const parts = partsOfRound(round).filter(({ shard }) => shard >= shards.first && shard < shards.end);
     this.hold(parts);
     if (!latching.acquireWaiting(priority)) return false;
-    // if this node leads next, what has expired for the last leader stays expired (rule "time per shard")
-    executor.clockMs = Math.max(nowMs, Math.min(timeOfRound(round), nowMs + MOST_AHEAD_MS));
-    ctx.loadedMs = executor.enterShards();
+    ctx.loadedMs = this.enterShards(timeOfRound(round), shards, nowMs);
     ctx.begin(ctx.args, this.reply, 0, 0, false);
     for (const part of parts) this.applyPart(part);
     this.hold(parts);
     executor.publish();
     latching.release();
     return true;
+  }
+
+  /**
+   * Moves the held shards to the leader's time, and returns their time. If this node leads next, what has expired for the last leader stays
+   * expired (rule "time per shard").
+   */
+  private enterShards(leaderMs: number, { first, end }: ShardRange, nowMs: number): number {
+    const { executor } = this;
+    const { ctx, f64s } = executor;
+    const offsetMs = Math.min(Math.max(leaderMs - nowMs, 0), MOST_AHEAD_MS);
+    for (let shard = first; shard < end; shard++) f64s[shard][SHARD_F64.leaderOffsetMs] = offsetMs;
+    executor.clockMs = nowMs;
+    const shardsMs = executor.enterShards();
+    const roundMs = Math.min(leaderMs, executor.clockMs + offsetMs);
+    for (let i = 0; i < ctx.heldCount; i++) {
+      const f64 = f64s[ctx.held[i]];
+      f64[SHARD_F64.newestMs] = Math.max(f64[SHARD_F64.newestMs], roundMs);
+    }
+    return Math.max(shardsMs, roundMs);
   }
 
   private hold(parts: readonly RoundPart[]): void {

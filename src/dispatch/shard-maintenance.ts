@@ -10,7 +10,8 @@ import { MODE } from '../raft/raft-memory.ts';
 import type { Args } from '../resp/args.ts';
 import type { ReplyWriter } from '../resp/reply-writer.ts';
 import { estimateLifetimes } from '../shard/lifetimes.ts';
-import { INTEREST, PROCESS, SHARD, SHARD_F64, type ShardHeader, STATE, WAIT_BITS } from '../shard/shared-memory.ts';
+import { INTEREST, PROCESS, SHARD, type ShardHeader, STATE, WAIT_BITS } from '../shard/shared-memory.ts';
+import type { ShardTime } from './shard-time.ts';
 
 /** Entries removed, or buckets rehashed, per acquisition of the latch. */
 const STEPS_PER_SLICE = 32;
@@ -21,12 +22,13 @@ const HIDDEN_DELAY_MS = 1000;
 
 export interface ShardMaintenanceParts {
   ctx: CommandContext;
+  time: ShardTime;
   latches: readonly Latch[];
   headers: readonly ShardHeader[];
   /** Does this thread own the shard? */
   owns: (shard: number) => boolean;
   /** Is the shard's owner stuck (rule "stuck workers")? */
-  isAbandoned: (shard: number, nowMs: number) => boolean;
+  isAbandoned: (shard: number) => boolean;
   /** Process words. */
   process: Int32Array;
   args: Args;
@@ -43,9 +45,9 @@ export class ShardMaintenance {
     this.parts = parts;
   }
 
-  /** Maintains the owned and the abandoned shards at unix time `nowMs`. Returns true if there is more to do at once. */
+  /** Maintains the owned and the abandoned shards, and those that are ahead of the clock, at unix time `nowMs`. Returns true if there is more to do at once. */
   tick(nowMs: number): boolean {
-    const { latches, owns, isAbandoned, steadyMs } = this.parts;
+    const { latches, owns, isAbandoned, steadyMs, time } = this.parts;
     const endMs = steadyMs() + TICK_BUDGET_MS;
     let more = false;
     // each tick begins with another shard, because one shard can use up a tick
@@ -53,7 +55,7 @@ export class ShardMaintenance {
     this.first = (this.first + 1) % shards;
     for (let i = 0; i < shards; i++) {
       const shard = (this.first + i) % shards;
-      if (!owns(shard) && !isAbandoned(shard, nowMs)) continue;
+      if (!owns(shard) && !isAbandoned(shard) && !time.isAhead(shard, nowMs)) continue;
       let again = true;
       while (again && steadyMs() < endMs) again = this.slice(shard, nowMs);
       more = more || again;
@@ -79,7 +81,7 @@ export class ShardMaintenance {
 
   /** One slice of a shard. Returns true if there is more; false also if the latch is busy. */
   private slice(shard: number, nowMs: number): boolean {
-    const { ctx, headers, latches, process } = this.parts;
+    const { ctx, headers, latches, process, time } = this.parts;
     // keys must not expire before all records are replayed: a later record can remove the deadline
     if ((process[PROCESS.state] & STATE.loading) !== 0) return false;
     const latch = latches[shard];
@@ -89,13 +91,14 @@ export class ShardMaintenance {
       latch.release();
       return false;
     }
-    const f64 = headers[shard].f64;
-    const now = Math.max(nowMs, f64[SHARD_F64.newestMs]);
-    f64[SHARD_F64.newestMs] = now;
-    const expired = this.expire(shard, now);
+    const now = time.advance(shard, nowMs);
+    const isAhead = time.isAhead(shard);
+    // Writes wait for a shard that is ahead, so DEBUG SET-ACTIVE-EXPIRE does not keep its keys.
+    const expired = (isAhead || process[PROCESS.expiryPaused] === 0) && this.expire(shard, now);
     const ks = ctx.spaces[shard];
     ctx.refreshRules();
-    estimateLifetimes(ks, headers[shard], now);
+    if (isAhead) time.advance(shard, nowMs);
+    else estimateLifetimes(ks, headers[shard], now);
     const { blocks } = ctx.versions!.shards[shard];
     const collected = blocks.collect(STEPS_PER_SLICE);
     // freed memory would be kept for a snapshot; those of connections may never all end
@@ -121,8 +124,7 @@ export class ShardMaintenance {
   private expire(shard: number, now: number): boolean {
     const { args, ctx, process, reply } = this.parts;
     const state = process[PROCESS.state];
-    if (process[PROCESS.expiryPaused] !== 0 || (state & (STATE.loading | STATE.replica | WAIT_BITS)) !== 0)
-      return false;
+    if ((state & (STATE.loading | STATE.replica | WAIT_BITS)) !== 0) return false;
     const ks = ctx.spaces[shard];
     ctx.held[0] = shard;
     ctx.heldCount = 1;

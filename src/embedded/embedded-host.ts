@@ -6,11 +6,12 @@
  * Invariant 2: the event loop calls the server only through `guard`, `soon`, `after` and `watch`, so no error reaches the program.
  */
 import { performance } from 'node:perf_hooks';
-import type { Clock } from '../env/clock.ts';
+import { type Clock, microsecondClock } from '../env/clock.ts';
 import { type Host, type ProcessEvents, ServerEndedError, type Timer } from '../env/host.ts';
 
 // a test may replace the global ones (fake timers), but the server has to go on
 const { setTimeout, clearTimeout, setImmediate } = globalThis;
+const { timeOrigin } = performance;
 const wallNow = Date.now;
 const steadyNow = performance.now.bind(performance);
 
@@ -59,9 +60,10 @@ export class EmbeddedHost implements Host {
   readonly clock: Clock = {
     wallMs: () => wallNow() + this.advancedMs,
     steadyMs: () => steadyNow() + this.advancedMs,
+    monotonicMs: () => Math.floor(timeOrigin + steadyNow() + this.advancedMs),
   };
 
-  readonly nowMicros = (): number => Math.floor((performance.timeOrigin + steadyNow() + this.advancedMs) * 1000);
+  readonly nowMicros = microsecondClock(this.clock);
 
   /** Lets `ms` pass for the server. Timers that become due run now, in their order. */
   async advance(ms: number): Promise<void> {

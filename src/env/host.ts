@@ -3,8 +3,7 @@
  * end and change. A server inside another program has one that does neither (src/embedded/embedded-host.ts).
  */
 import { mkdirSync, writeSync } from 'node:fs';
-import { performance } from 'node:perf_hooks';
-import { type Clock, systemClock } from './clock.ts';
+import { type Clock, microsecondClock, systemClock } from './clock.ts';
 import { collectGarbage } from './compiler.ts';
 
 export interface ProcessEvents {
@@ -56,7 +55,7 @@ export interface Host {
 export const processHost: Host = {
   mostShardBytes: Number.POSITIVE_INFINITY,
   clock: systemClock,
-  nowMicros: () => Math.floor((performance.timeOrigin + performance.now()) * 1000),
+  nowMicros: microsecondClock(systemClock),
   soon: (run) => void setImmediate(run),
   after: (ms, run) => setTimeout(run, ms),
   guard: (run) => run,

@@ -1,4 +1,5 @@
 /** `/figures`: what INFO does not tell, for the dashboard. All counts begin with the process, so that readers can build differences. */
+import { unixMsOf } from '../admin/info-source.ts';
 import type { ServerContext } from '../command-api/session.ts';
 import type { HttpExchange } from './http-exchange.ts';
 
@@ -12,7 +13,7 @@ function serverFigures(server: ServerContext): object {
   // the dashboard itself asks for INFO each second: an idle server would seem to be slow
   const timed = called.filter(({ fullName }) => fullName !== 'info').map(({ id }) => id);
   return {
-    ...{ timeMs: server.nowMs(), startedMs: server.startedMs, runId: server.runId },
+    ...{ timeMs: server.nowMs(), startedMs: unixMsOf(server, server.startedMs), runId: server.runId },
     // upper limit of each step of time in microseconds, and the calls of all commands in it, but INFO
     latency: latencyHistograms.distribution(timed),
     workers: workerFigures(server),

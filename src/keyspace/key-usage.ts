@@ -1,9 +1,9 @@
 /**
  * The 24 usage bits of an entry, by which `maxmemory-policy` chooses the keys to evict. The policy decides what they count:
  *
- *   recency       unix seconds of the last use (lru)
- *   modification  unix seconds of the last change (lrm)
- *   frequency     bits 8..23 unix minutes of the last use | 0..7 logarithmic counter of uses (lfu)
+ *   recency       monotonic seconds of the last use (lru)
+ *   modification  monotonic seconds of the last change (lrm)
+ *   frequency     bits 8..23 monotonic minutes of the last use | 0..7 logarithmic counter of uses (lfu)
  *
  * After a change of the policy the bits of a key are wrong until it is used again, as in Redis. One object per thread.
  */
@@ -26,14 +26,33 @@ export class KeyUsage {
   /** Setting lfu-decay-time: minutes after which the counter is reduced by 1. 0 = never. */
   decayMinutes = 1;
   private random = 0x2545f491;
+  private readonly time: Uint32Array;
+
+  /** `time` is one word that all threads share, so that no thread finds a key that was used in its future. */
+  constructor(time: Uint32Array = new Uint32Array(1)) {
+    this.time = time;
+  }
+
+  /** The time of a use, in monotonic seconds: setting the system clock makes no key older or younger. */
+  get seconds(): number {
+    return this.time[0];
+  }
+
+  /** Moves `seconds` forward to the monotonic time `ms`. */
+  advance(ms: number): void {
+    const { time } = this;
+    const seconds = Math.floor(ms / 1000) >>> 0;
+    for (let seen = time[0]; seen < seconds; seen = Atomics.load(time, 0))
+      Atomics.compareExchange(time, 0, seen, seconds);
+  }
 
   /**
-   * The stamp of `unixSeconds`, for Keyspace.clock. Its lower 24 bits are those of a new key. With `frequency` it has one more bit, so that it
+   * The stamp of `seconds`, for Keyspace.clock. Its lower 24 bits are those of a new key. With `frequency` it has one more bit, so that it
    * differs from the bits of every key: each use counts.
    */
-  stampAt(unixSeconds: number): number {
-    if (this.mode !== USAGE.frequency) return unixSeconds & USAGE_MASK;
-    return EVERY_USE | ((Math.floor(unixSeconds / 60) & MINUTES_MASK) << 8) | FIRST_COUNT;
+  stampAt(seconds: number): number {
+    if (this.mode !== USAGE.frequency) return seconds & USAGE_MASK;
+    return EVERY_USE | ((Math.floor(seconds / 60) & MINUTES_MASK) << 8) | FIRST_COUNT;
   }
 
   /** The bits after another use. `now`: a stamp. */

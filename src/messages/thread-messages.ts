@@ -204,7 +204,7 @@ export type AcceptorRequest =
   | { kind: 'move-shard'; shard: number; to: number }
   /** Gets a reply only if the shutdown is refused. */
   | { kind: 'shutdown'; request: ShutdownRequest }
-  /** CLIENT PAUSE until unix ms `endMs`; 0 ends the pause. Gets its reply when the change is in force on all threads. */
+  /** CLIENT PAUSE until monotonic ms `endMs`; 0 ends the pause. Gets its reply when the change is in force on all threads. */
   | { kind: 'pause'; endMs: number; all: boolean }
   | { kind: 'abort-shutdown' }
   | { kind: 'slot-migration'; request: MigrationRequest }

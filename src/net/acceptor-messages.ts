@@ -64,7 +64,7 @@ export function acceptorHandlers(acceptor: Acceptor): MessageHandlers<FromWorker
     'begin-sync': (order) => new SyncRun(acceptor, order).run(),
     'replicas-changed': () => {
       acceptor.fullSyncs.tick();
-      return acceptor.replicaWatch.countGoodReplicas(acceptor.host.clock.wallMs());
+      return acceptor.replicaWatch.countGoodReplicas(acceptor.host.clock.monotonicMs());
     },
     'users-changed': async (message) => {
       supervisor.broadcast({ kind: 'check-subscriptions' });

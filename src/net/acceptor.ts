@@ -121,7 +121,7 @@ export class Acceptor {
   constructor(loaded: LoadedSettings, workerLinks: readonly WorkerLink[], host: Host, raft: RaftNode | null = null) {
     this.host = host;
     this.raft = raft;
-    this.startedMs = host.clock.wallMs();
+    this.startedMs = host.clock.monotonicMs();
     this.loaded = loaded;
     const settingsMemory = SettingsStore.create(
       Object.fromEntries(loaded.values) as unknown as SettingValues,
@@ -142,7 +142,7 @@ export class Acceptor {
         settingsMemory,
         workerLinks.length,
         { shards, isStriped: dataDirectory.isStriped },
-        this.startedMs,
+        host.clock.wallMs(),
         host.mostShardBytes,
         raft?.identity.group.hashKey,
       ),
@@ -270,7 +270,7 @@ export class Acceptor {
       acceptorTasks(this),
       () => {
         access.mustHoldNothing();
-        return host.clock.wallMs();
+        return host.clock.monotonicMs();
       },
       (steadyMs) => rest.begins(steadyMs),
     );
@@ -286,7 +286,7 @@ export class Acceptor {
     if (problem !== null) startup.fatal(`The durability rules cannot be put in force: ${problem}`);
     switchMemoryRules(access, settings.text('memory-rule'));
     await this.raft?.start(this);
-    await this.replicaWatch.countGoodReplicas(host.clock.wallMs());
+    await this.replicaWatch.countGoodReplicas(host.clock.monotonicMs());
     await underAllLatchesSoon(access, () => {
       resumeHistory(this);
       setHistoryRules(access.process, settings.text('history-rule'), 0);

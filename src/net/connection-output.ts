@@ -35,7 +35,7 @@ export class ConnectionOutput implements OutputSink {
   private readonly writer: OutputWriter;
   private readonly counters: Float64Array;
   private readonly limits: ConnectionLimits;
-  /** Unix ms; 0: the output is within the soft limit. */
+  /** Monotonic ms; 0: the output is within the soft limit. */
   private overSoftSinceMs = 0;
   private lastUnsentBytes = 0;
 

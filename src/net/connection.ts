@@ -75,7 +75,7 @@ export interface ConnectionThread {
   readonly loadMeter: { noteBatch(connection: Connection, ms: number): void };
   /** Sends a connection to worker `to`, with its unparsed input. Called instead of `forget`. */
   sendAway(session: Session, socket: Socket, input: Uint8Array, to: number): void;
-  /** Starts a batch: returns unix ms, and brings `limits` up to date. */
+  /** Starts a batch: returns monotonic ms, and brings `limits` up to date. */
   readClock(): number;
   /** Called once when the connection has closed. */
   forget(session: Session): void;

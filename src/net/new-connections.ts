@@ -97,7 +97,7 @@ export class NewConnections {
 
   isStuck(worker: number): boolean {
     const { access, clock } = this.parts;
-    return access.heartbeats.ageMs(FIRST_WORKER + worker, clock.wallMs()) > STUCK_MS;
+    return access.heartbeats.ageMs(FIRST_WORKER + worker, clock.monotonicMs()) > STUCK_MS;
   }
 
   private refuse(socket: net.Socket, port: PortKind, text: string): void {

@@ -31,7 +31,7 @@ export class ClientPause {
     this.host = host;
   }
 
-  /** Pauses all commands, or only writes, until unix ms `endMs`; 0 ends the pause. Resolves when that is in force on all threads. */
+  /** Pauses all commands, or only writes, until monotonic ms `endMs`; 0 ends the pause. Resolves when that is in force on all threads. */
   request(endMs: number, all: boolean): Promise<void> {
     this.queue = this.queue.then(() => (endMs === 0 ? this.end() : this.begin(endMs, all)));
     return this.queue;
@@ -77,7 +77,7 @@ export class ClientPause {
 
   private wait(): void {
     this.timer?.close();
-    const leftMs = this.access.pauseEnd[0] - this.host.clock.wallMs();
+    const leftMs = this.access.pauseEnd[0] - this.host.clock.monotonicMs();
     if (leftMs <= 0) this.end();
     else this.timer = this.host.after(Math.min(leftMs, MAX_TIMER_MS), () => this.wait());
   }

@@ -10,12 +10,12 @@ export interface PeriodicTask {
   readonly everyMs: number;
   /** The interval while the server rests, if it is not REST_MS. */
   readonly restMs?: number;
-  /** Must not wait. `nowMs`: unix time. */
+  /** Must not wait. `nowMs`: monotonic time. */
   run(nowMs: number): void;
 }
 
 /**
- * Runs the tasks that are due, in the order of the list. `beforeTasks` is called first and returns unix ms. `rests` is asked after each round
+ * Runs the tasks that are due, in the order of the list. `beforeTasks` is called first and returns monotonic ms. `rests` is asked after each round
  * whether the server rests. Returns a function that ends the rest.
  */
 export function runPeriodically(

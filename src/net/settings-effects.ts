@@ -114,7 +114,7 @@ export function applySettings(names: readonly string[], targets: SettingsTargets
 }
 
 function checkReplicas({ settings, access, stream, host }: SettingsTargets): null {
-  const areFew = hasFewReplicas(settings, stream.replicas, host.clock.wallMs());
+  const areFew = hasFewReplicas(settings, stream.replicas, host.clock.monotonicMs());
   underAllLatches(access, () => access.setState(STATE.fewReplicas, areFew));
   return null;
 }

@@ -279,7 +279,10 @@ export class Shutdown {
   private report(error: string): void {
     const { log, settings, access, host } = this.parts;
     const isWanted = settings.flag('crash-log-enabled');
-    log.line('warning', isWanted ? crashReport(error, access, host.clock.wallMs()) : `=== ${error.split('\n', 1)[0]}`);
+    log.line(
+      'warning',
+      isWanted ? crashReport(error, access, host.clock.monotonicMs()) : `=== ${error.split('\n', 1)[0]}`,
+    );
   }
 
   /** SIGABRT: reports, writes the journals, then aborts, so that the system can write a core dump. */

@@ -88,7 +88,7 @@ export class WorkerClients {
     const addr = isUnixSocket ? `${unixPath}:0` : addressText(socket.remoteAddress, socket.remotePort);
     const laddr = isUnixSocket ? `${unixPath}:0` : addressText(socket.localAddress, socket.localPort);
     const id = this.records.nextId();
-    const nowMs = server.nowMs();
+    const nowMs = server.monotonicMs();
     const record = this.records.open({ id, addr, laddr, fd: socketFd(socket), nowMs, isUnixSocket });
     if (record < 0) return null;
     thread.counters[COUNTER.connectionsReceived]++;

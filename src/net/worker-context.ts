@@ -28,7 +28,7 @@ export function workerContext(
   >,
 ): ServerContext {
   const { start, access, durability } = worker;
-  const { wallMs, steadyMs } = worker.host.clock;
+  const { wallMs, steadyMs, monotonicMs } = worker.host.clock;
   const { identity, shared } = start;
   return {
     keyMover: worker.keyMoves,
@@ -55,7 +55,7 @@ export function workerContext(
       start.worker,
       worker.settings,
       new HalfSipHash(shared.hashKey[0], shared.hashKey[1]),
-      wallMs,
+      monotonicMs,
     ),
     spaces: access.spaces,
     journals: durability.journals,
@@ -87,6 +87,7 @@ export function workerContext(
     pauseState: () => access.pauseState(),
     clockMicros: worker.host.nowMicros,
     nowMs: wallMs,
+    monotonicMs,
     ringWorker: (other) => access.ringWorker(other),
   };
 }

@@ -173,7 +173,7 @@ export class WorkerControl implements ServerControl {
     const { host, start, access } = this;
     const { wallMs } = host.clock;
     const log = new Log(process.pid, wallMs, logSink(this.settings.path('logfile'), host));
-    log.line('warning', crashReport(`worker ${start.worker}: ${text}`, access, wallMs()));
+    log.line('warning', crashReport(`worker ${start.worker}: ${text}`, access, host.clock.monotonicMs()));
   }
 
   /** Ends the server with a crash report: no thread can be missing (rule "half a change ends the process"). */

@@ -34,5 +34,6 @@ export function replayExecutor({ host, parts, access, scripting }: WorkerThread)
   // the limit may have been higher when the records were written
   ctx.maxBulkBytes = Number.MAX_SAFE_INTEGER;
   ctx.loadedMs = host.clock.wallMs();
+  access.usage.advance(host.clock.monotonicMs());
   return new Executor({ ...executorParts(parts), ctx });
 }

@@ -8,8 +8,10 @@ import type { WorkerThread } from './worker-thread.ts';
 const STUCK_MS = 1000;
 
 export interface Maintenance {
-  /** Does some maintenance at unix time `nowMs`, and continues in the next event loop iteration if there is more. */
-  run(nowMs: number): void;
+  /** Does some maintenance at the clock of the batch, and continues in the next event loop iteration if there is more. */
+  run(): void;
+  /** Runs in a millisecond and then rings the doorbell, for commands that wait until the time of a shard is lowered. */
+  hurry(): void;
   /** The interval while the server rests: keys expire as punctually as under load. */
   restMs(): number;
 }
@@ -19,14 +21,23 @@ export function shardMaintenance(worker: WorkerThread): Maintenance {
   const { latches, headers, heartbeats, process } = access;
   const ownerOf = access.owners.ofShard;
   const shards = new ShardMaintenance({
-    ...{ ctx: executor.ctx, latches, headers, process, args, reply, steadyMs: host.clock.steadyMs },
+    ...{
+      ctx: executor.ctx,
+      time: executor.time,
+      latches,
+      headers,
+      process,
+      args,
+      reply,
+      steadyMs: host.clock.steadyMs,
+    },
     owns: (shard) => ownerOf[shard] === start.worker,
-    isAbandoned: (shard, nowMs) => heartbeats.ageMs(FIRST_WORKER + ownerOf[shard], nowMs) > STUCK_MS,
+    isAbandoned: (shard) => heartbeats.ageMs(FIRST_WORKER + ownerOf[shard], host.clock.monotonicMs()) > STUCK_MS,
   });
   let scheduled = false;
-  const run = (nowMs: number): void => {
+  const run = (): void => {
     const hasMore = latency.time('expire-cycle', () => {
-      const more = shards.tick(nowMs);
+      const more = shards.tick(executor.clockMs);
       dispatcher.publish();
       return more;
     });
@@ -35,12 +46,24 @@ export function shardMaintenance(worker: WorkerThread): Maintenance {
     scheduled = true;
     host.soon(() => {
       scheduled = false;
-      run(worker.readClock());
+      worker.readClock();
+      run();
+    });
+  };
+  let isHurried = false;
+  const hurry = (): void => {
+    if (isHurried) return;
+    isHurried = true;
+    host.after(1, () => {
+      isHurried = false;
+      worker.readClock();
+      run();
+      worker.doorbell.ring();
     });
   };
   const restMs = (): number => {
     const everyMs = 1000 / worker.settings.number('hz');
     return Math.max(Math.min(shards.nextDeadline() - host.clock.wallMs(), REST_MS), everyMs);
   };
-  return { run, restMs };
+  return { run, hurry, restMs };
 }

@@ -27,7 +27,7 @@ export function copySettings(worker: WorkerThread): void {
   // a percentage is stored as a negative number
   const limit = clientBytes >= 0 ? clientBytes : (executor.memory.maxBytes * -clientBytes) / 100;
   executor.memory.maxClientBytes = limit || Number.POSITIVE_INFINITY;
-  worker.clientMemory.setLimit(limit, executor.clockMs);
+  worker.clientMemory.setLimit(limit, worker.host.clock.monotonicMs());
   executor.ctx.maxBulkBytes = limits.bulkBytes;
   dispatcher.ringMode = enumWord('cross-shard', settings.number('cross-shard')) === 'ring';
   executor.ctx.keyChanges.isOn = settings.flag('raft') || mayHoldReplies(worker);

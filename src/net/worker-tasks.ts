@@ -5,12 +5,11 @@ import { COUNTER } from '../admin/server-counters.ts';
 import { ANY_WORKER } from '../messages/routing-messages.ts';
 import { type PeriodicTask, REST_MS } from './periodic-tasks.ts';
 import { ROUND_MS } from './routing/load-meter.ts';
-import { shardMaintenance } from './worker-maintenance.ts';
 import type { WorkerThread } from './worker-thread.ts';
 
 export function workerTasks(worker: WorkerThread): PeriodicTask[] {
   const { settings, slowScripts, dispatcher, evictor, cleanup, pushes, clients, counters, scripting, feeds } = worker;
-  const maintenance = shardMaintenance(worker);
+  const { maintenance } = worker;
   // of earlier threads with this worker's number
   const earlierBusyMs = counters[COUNTER.busyMs];
   return [
@@ -115,7 +114,7 @@ export function workerTasks(worker: WorkerThread): PeriodicTask[] {
       get restMs() {
         return worker.localDeadlines.isBehind ? 1 : counters[COUNTER.localDeadlines] > 0 ? 100 : REST_MS;
       },
-      run: (nowMs) => worker.localDeadlines.sweep(nowMs),
+      run: () => worker.localDeadlines.sweep(worker.executor.clockMs),
     },
     { name: 'acknowledge to the master, notice its silence', everyMs: 1000, run: () => worker.masterLink?.sweep() },
   ];

@@ -59,6 +59,7 @@ import { workerContext } from './worker-context.ts';
 import { WorkerControl } from './worker-control.ts';
 import { WorkerDurability } from './worker-durability.ts';
 import { workerLoader } from './worker-loading.ts';
+import { type Maintenance, shardMaintenance } from './worker-maintenance.ts';
 import { workerHandlers } from './worker-messages.ts';
 import { copySettings } from './worker-settings.ts';
 import { workerTasks } from './worker-tasks.ts';
@@ -96,6 +97,7 @@ export class WorkerThread implements ConnectionThread {
   readonly dispatcher;
   readonly evictor: Evictor;
   readonly localDeadlines;
+  readonly maintenance: Maintenance;
   readonly outbox: Outbox;
   readonly clients: WorkerClients;
   readonly loadMeter: LoadMeter;
@@ -121,7 +123,7 @@ export class WorkerThread implements ConnectionThread {
   constructor(host: Host, start: ThreadStart, port: AcceptorLink, takeMessage: () => ToWorker | undefined) {
     this.host = host;
     this.start = start;
-    const { wallMs, steadyMs } = host.clock;
+    const { wallMs, steadyMs, monotonicMs } = host.clock;
     const engineParts = { version: REDIS_VERSION, steadyMs };
     this.cleanup = new DeferredCleanup(steadyMs, host.soon);
     const { shared, worker, thread } = start;
@@ -166,12 +168,13 @@ export class WorkerThread implements ConnectionThread {
         stopsWritesAfterFailedSave: () => settings.flag('stop-writes-on-bgsave-error') && settings.text('save') !== '',
       },
       ...{ args: this.args, reply: this.reply, random32: quickRandom32 },
-      ...{ nowMs: wallMs, steadyMs },
+      ...{ nowMs: wallMs, steadyMs, monotonicMs },
       scheduleBlocked: timerAt(host, () => {
         this.readClock();
         this.blocked.expire();
       }),
       awaitJournal: (stamps) => durability.awaitDurable(stamps),
+      awaitShardTime: () => this.maintenance.hurry(),
       fail: (error) => control.die(error),
       noteEviction: (ms) => this.latency.note('eviction-cycle', ms),
       makeContext: (waiting) => workerContext(this, waiting),
@@ -188,6 +191,7 @@ export class WorkerThread implements ConnectionThread {
     this.dispatcher = dispatcher;
     this.evictor = evictor;
     this.localDeadlines = localDeadlines;
+    this.maintenance = shardMaintenance(this);
     this.outbox = new Outbox({
       ...{ reply: this.reply, batch: executor.batch, ctx: executor.ctx, journals: durability.journals, durability },
       unsaved: () => this.unsaved(),
@@ -299,8 +303,10 @@ export class WorkerThread implements ConnectionThread {
   }
 
   private beat(): number {
-    const now = this.host.clock.wallMs();
-    this.executor.clockMs = now;
+    const { clock } = this.host;
+    const now = clock.monotonicMs();
+    this.executor.clockMs = clock.wallMs();
+    this.access.usage.advance(now);
     this.access.heartbeats.beat(this.start.thread, now);
     this.settings.refresh();
     this.server.users.sync();
@@ -367,11 +373,11 @@ export class WorkerThread implements ConnectionThread {
   }
 }
 
-/** Returns a function that sets the time of the next run, in unix ms. `run` may be called too early. */
+/** Returns a function that sets the time of the next run, in monotonic ms. `run` may be called too early. */
 function timerAt(host: Host, run: () => void): (atMs: number) => void {
   let timer: Timer | undefined;
   return (atMs) => {
     timer?.close();
-    timer = host.after(Math.min(Math.max(atMs - host.clock.wallMs(), 0), LONGEST_TIMER_MS), run);
+    timer = host.after(Math.min(Math.max(atMs - host.clock.monotonicMs(), 0), LONGEST_TIMER_MS), run);
   };
 }

@@ -54,7 +54,7 @@ export interface RdbLoadParts {
   nowMs: number;
   /** Database 0 of the file is loaded into this one. */
   firstDb?: number;
-  /** Unix ms for the access clocks. */
+  /** Monotonic ms for the access clocks. */
   clockMs: number;
   /** Takes a function library, on the thread that owns shard 0: its code, one byte per character. */
   library: (code: string) => void;

@@ -15,7 +15,7 @@ const SYNC_TOTAL = 4;
 const SYNC_READ = 5;
 
 export interface LinkFigures {
-  /** Unix ms: when the link was lost (0: it was never up), and when the master sent something last. */
+  /** Monotonic ms: when the link was lost (0: it was never up), and when the master sent something last. */
   downMs: number;
   inputMs: number;
   /** Offset behind the last received byte. */

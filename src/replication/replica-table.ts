@@ -40,7 +40,7 @@ export interface ReplicaFigures extends ReplicaPlace {
   port: number;
   state: string;
   isOnline: boolean;
-  /** Offset that it has acknowledged last (-1: none yet), and when (unix ms). */
+  /** Offset that it has acknowledged last (-1: none yet), and when (monotonic ms). */
   acked: number;
   ackedMs: number;
 }

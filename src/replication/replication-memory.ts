@@ -114,7 +114,7 @@ export class StreamWords implements ChainWords {
   readonly backlogBytes = MASTER_DOUBLE + 2;
   /** The least cursor of all replicas; Infinity: there is none. */
   readonly slowest = MASTER_DOUBLE + 3;
-  /** Unix ms until which a shutdown waits for replicas; 0: none waits. */
+  /** Monotonic ms until which a shutdown waits for replicas; 0: none waits. */
   readonly shutdownMs = MASTER_DOUBLE + 4;
   /** The least position that a slot migration still reads; Infinity: there is none. */
   readonly exported = MASTER_DOUBLE + 5;

@@ -158,7 +158,7 @@ export class StreamLog extends ChainAppender {
     return f64[head] - f64[slowest] > this.lagLimitBytes && !this.follows;
   }
 
-  /** Unix ms until which a shutdown waits for replicas; 0: none waits. */
+  /** Monotonic ms until which a shutdown waits for replicas; 0: none waits. */
   get shutdownMs(): number {
     return this.words.f64[this.words.shutdownMs];
   }

@@ -2,7 +2,7 @@
 import { SHARD_F64, type ShardHeader } from './shared-memory.ts';
 
 export interface LoadProgress {
-  /** Start of loading, unix ms. */
+  /** Start of loading, monotonic ms. */
   beganMs: number;
   /** Bytes of files to load, and bytes loaded so far. */
   totalBytes: number;

@@ -55,11 +55,12 @@ export class ShardAccess {
   /** Size limits of compact values. Each thread updates them when settings change. */
   readonly limits = new SizeLimits();
   /** How the use of keys is recorded. Each thread updates it when settings change. */
-  readonly usage = new KeyUsage();
+  readonly usage: KeyUsage;
 
   /** `thread`: number of this thread; `threads`: the highest thread number in use. */
   constructor(shared: SharedMemory, thread: number, threads: number) {
     this.process = new Int32Array(shared.process);
+    this.usage = new KeyUsage(new Uint32Array(shared.process, PROCESS.usageSeconds * 4, 1));
     this.pauseEnd = new Float64Array(shared.process, PROCESS.pauseEndMs * 4, 1);
     this.headers = shared.shards.map((shard) => new ShardHeader(shard.header));
     this.doorbells = Array.from(
@@ -106,7 +107,7 @@ export class ShardAccess {
     return sum;
   }
 
-  /** The active CLIENT PAUSE: unix ms of its end (0: none), and whether it pauses all commands. */
+  /** The active CLIENT PAUSE: monotonic ms of its end (0: none), and whether it pauses all commands. */
   pauseState(): { endMs: number; all: boolean } {
     const bits = this.stateBits();
     const endMs = (bits & PAUSE_BITS) === 0 ? 0 : this.pauseEnd[0];

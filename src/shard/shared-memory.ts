@@ -56,11 +56,13 @@ export const PROCESS = {
   dataSetTurn: 8,
   /** 1: a thread rests, because no commands come (net/rest.ts). */
   resting: 10,
+  /** The monotonic time in seconds that the use of keys is recorded by (keyspace/key-usage.ts). */
+  usageSeconds: 13,
   /** 1: OBJECT VERSION, CLIENT SNAPSHOT or a history rule has been used (rule "versions miss no change"). */
   versioning: 14,
   /** As `durabilityRules`, for the history rules. */
   historyRules: 15,
-  /** Float64 in two words: end of CLIENT PAUSE in unix ms, 0 = none. Written by the acceptor. */
+  /** Float64 in two words: end of CLIENT PAUSE in monotonic ms, 0 = none. Written by the acceptor. */
   pauseEndMs: 4,
   /** Priority of operations that could not get their latches (rule "wait without latches"). */
   latchPriority: 16,
@@ -183,13 +185,19 @@ const SHARD_INT_WORDS = 256;
 export const SHARD_F64 = {
   /** Newest time of any operation, unix ms (rule "time per shard"). */
   newestMs: 0,
-  /** Loading of the shard: start in unix ms, bytes to load, bytes loaded. Written by the acceptor, the last one by the owner. */
+  /** Loading of the shard: start in monotonic ms, bytes to load, bytes loaded. Written by the acceptor, the last one by the owner. */
   loadBeganMs: 1,
   loadTotalBytes: 2,
   loadedBytes: 3,
-  /** Unix ms of the last estimate of average lifetimes, and the lifetime for each database in ms (lifetimes.ts). Under the latch. */
+  /** Unix ms of the last estimate of average lifetimes, and from `firstLifetime` on that of each database in ms (lifetimes.ts). Under the latch. */
   lifetimesMs: 4,
-  firstLifetime: 5,
+  /** While the shard of a replica or follower is ahead of the clock: steady ms until which it waits for deletions, else 0 (shard-time.ts). */
+  deletionTimeoutMs: 5,
+  /** How many ms the Raft leader's clock was ahead of this node's in the last round. The thread that applies rounds writes it. */
+  leaderOffsetMs: 6,
+  /** Unix ms to which the time was last set back by so much that histories began anew; 0: never. */
+  setBackToMs: 7,
+  firstLifetime: 8,
 } as const;
 
 export interface ShardMemory {

@@ -37,10 +37,15 @@ export function createBus(
   return state;
 }
 
-/** Changes `state` in place. `now` is in Unix milliseconds, and may jump. */
-export function step(state: BusState, event: BusEvent, now: number): BusOutput[] {
-  state.clockLead = Math.max(state.clockLead, state.now - now);
-  state.now = now + state.clockLead;
+/** Changes `state` in place. `now` is in Unix milliseconds, and may jump. Timeouts go by `monotonicNow`; without it they leave out the jumps back. */
+export function step(
+  state: BusState,
+  event: BusEvent,
+  now: number,
+  monotonicNow = Math.max(state.now, now + state.clockLead),
+): BusOutput[] {
+  state.clockLead = monotonicNow - now;
+  state.now = monotonicNow;
   handle(state, event);
   showChanges(state);
   startSave(state);

@@ -32,7 +32,7 @@ export function aclGenpass(_session: Session, args: Args, reply: ReplyWriter): v
   reply.bulkText(randomHex(Math.ceil(digits / 2)).slice(0, digits));
 }
 
-export function aclLog({ server, nowMs }: Session, args: Args, reply: ReplyWriter): void {
+export function aclLog({ server }: Session, args: Args, reply: ReplyWriter): void {
   if (args.count > 3) return reply.error(wrongFormError(args, 'ACL'));
   if (args.count === 3 && args.equalsIgnoreCase(2, 'reset')) {
     server.aclLog.reset();
@@ -42,7 +42,7 @@ export function aclLog({ server, nowMs }: Session, args: Args, reply: ReplyWrite
   if (Number.isNaN(count)) return;
   const entries = server.aclLog.newest(Math.max(count, 0));
   reply.array(entries.length);
-  for (const entry of entries) replyEntry(entry, nowMs, reply);
+  for (const entry of entries) replyEntry(entry, server.nowMs(), reply);
 }
 
 function replyEntry(entry: AclLogEntry, nowMs: number, reply: ReplyWriter): void {

@@ -10,11 +10,11 @@ export function clientPause(session: Session, args: Args, reply: ReplyWriter): v
   if (args.count > 4) return reply.error(wrongFormError(args, 'CLIENT'));
   const all = args.count === 3 || args.equalsIgnoreCase(3, 'all');
   if (!all && !args.equalsIgnoreCase(3, 'write')) return reply.error('ERR CLIENT PAUSE mode must be WRITE or ALL');
-  const { control, nowMs } = session.server;
-  const timeoutMs = msArgument(args, 2, nowMs(), reply);
+  const { control, monotonicMs } = session.server;
+  const timeoutMs = msArgument(args, 2, monotonicMs(), reply);
   if (Number.isNaN(timeoutMs)) return;
   if (timeoutMs === 0) return reply.ok();
-  control.ask(session, { kind: 'pause', endMs: nowMs() + timeoutMs, all });
+  control.ask(session, { kind: 'pause', endMs: monotonicMs() + timeoutMs, all });
 }
 
 export function clientUnpause(session: Session, _args: Args, _reply: ReplyWriter): void {

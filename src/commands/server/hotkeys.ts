@@ -1,4 +1,5 @@
 /** HOTKEYS of Redis 8.6: the keys that take most time and traffic. */
+import { unixMsOf } from '../../admin/info-source.ts';
 import { ERR } from '../../command-api/errors.ts';
 import type { HotKeysOptions } from '../../command-api/hot-keys.ts';
 import type { Session } from '../../command-api/session.ts';
@@ -84,7 +85,7 @@ export function hotkeysGet({ server }: Session, _args: Args, reply: ReplyWriter)
   const numbers: [string, number][] = [
     ['all-commands-all-slots-us', report.micros],
     ['net-bytes-all-commands-all-slots', report.netBytes],
-    ['collection-start-time-unix-ms', report.beganMs],
+    ['collection-start-time-unix-ms', unixMsOf(server, report.beganMs)],
     ['collection-duration-ms', report.durationMs],
   ];
   if (byTime) numbers.push(['total-cpu-time-user-ms', ms(report.user)], ['total-cpu-time-sys-ms', ms(report.system)]);

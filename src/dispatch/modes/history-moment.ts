@@ -30,9 +30,10 @@ export class HistoryMoment implements Past {
     const { pasts, owner } = this;
     const { rules } = ctx.versions!;
     if (rules === null || rules.keepMs(db, key, 0, key.length) === 0) throw new PastError(NO_RULE);
-    const nowMs = pasts.access.headers[shard].f64[SHARD_F64.newestMs];
-    if (!rules.reaches(db, key, this.atMs, nowMs)) throw new PastError(TOO_EARLY);
-    const old = valueInHistory(ctx.spaces[shard], db, key, this.atMs);
+    const { f64 } = pasts.access.headers[shard];
+    const nowMs = f64[SHARD_F64.newestMs];
+    if (!rules.reaches(db, key, this.atMs, nowMs, f64[SHARD_F64.setBackToMs])) throw new PastError(TOO_EARLY);
+    const old = valueInHistory(ctx, ctx.spaces[shard], db, key, this.atMs);
     if (old === null) return pasts.findUnchanged(ctx, shard, db, hash, key);
     if (old.type === NO_KEY.type || (old.expires >= 0 && old.expires <= this.atMs))
       return pasts.showCopy(ctx, shard, 0);

@@ -37,7 +37,7 @@ export class ClusterEffects {
     stream.link.reset();
     settings.change(() => new Map([['replicaof', address]]));
     await role.follow();
-    await replicaWatch.countGoodReplicas(host.clock.wallMs());
+    await replicaWatch.countGoodReplicas(host.clock.monotonicMs());
   }
 
   /** Runs beside later outputs: a new slot table must not wait for millions of keys. */

@@ -47,7 +47,12 @@ export class ClusterThread implements SocketOwner {
     this.acceptor = acceptor;
     this.path = path;
     this.port = busPort(settings);
-    this.state = createBus(config, busSettings(settings, this.port), () => quickRandom32() / 2 ** 32, Date.now());
+    this.state = createBus(
+      config,
+      busSettings(settings, this.port),
+      () => quickRandom32() / 2 ** 32,
+      systemClock.monotonicMs(),
+    );
     this.watch = new LocalWatch(memory, settings, (text) => this.log('warning', text));
     this.status = new BusStatus(memory.bus!);
     this.messages = new BusMessages(memory.pubsub, memory.shared, this.watch.access.slotTable!.ringWorker);
@@ -85,7 +90,8 @@ export class ClusterThread implements SocketOwner {
   // ---- events
 
   handle(event: BusEvent): void {
-    for (const output of step(this.state, event, Date.now())) this.carryOut(output);
+    for (const output of step(this.state, event, systemClock.wallMs(), systemClock.monotonicMs()))
+      this.carryOut(output);
     this.scheduleTick();
   }
 

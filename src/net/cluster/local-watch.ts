@@ -2,6 +2,7 @@
 import { StallWatch } from '../../../native-free-shm/stall-watch.ts';
 import type { SettingsStore } from '../../admin/settings-store.ts';
 import type { LocalFacts, NodeRecord } from '../../cluster/bus/bus-types.ts';
+import { systemClock } from '../../env/clock.ts';
 import { LINK } from '../../replication/replication-memory.ts';
 import { StreamLog } from '../../replication/stream-log.ts';
 import { ShardAccess } from '../../shard/shard-access.ts';
@@ -90,7 +91,7 @@ export class LocalWatch {
     const heardMs = state === LINK.connected ? inputMs : downMs;
     return {
       offset: this.stream.headNow(),
-      masterSilenceMs: heardMs === 0 ? Number.POSITIVE_INFINITY : Date.now() - heardMs,
+      masterSilenceMs: heardMs === 0 ? Number.POSITIVE_INFINITY : systemClock.monotonicMs() - heardMs,
     };
   }
 }

@@ -83,7 +83,7 @@ export class FullSync {
   async run(): Promise<void> {
     const { host, saves, log } = this.parts;
     log.line('notice', `Starting BGSAVE for SYNC with target: ${this.isDiskless ? 'replicas sockets' : 'disk'}`);
-    saves[SAVE.begunMs] = host.clock.wallMs();
+    saves[SAVE.begunMs] = host.clock.monotonicMs();
     const problem = await this.transfer().catch((error: Error) => {
       if ('syscall' in error) return error.message;
       throw error;

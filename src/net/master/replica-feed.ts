@@ -58,7 +58,7 @@ export class ReplicaFeed implements ReplicaFeedLink {
   /** See StreamLog.historyName; '': the replica has no place in the stream. */
   private historyName = '';
   private isScheduled = false;
-  /** Unix ms: when it took a part of its snapshot last, and since when it is beyond the soft limit (0: it is not). */
+  /** Monotonic ms: when it took a part of its snapshot last, and since when it is beyond the soft limit (0: it is not). */
   private progressMs = 0;
   private behindSinceMs = 0;
 
@@ -96,7 +96,7 @@ export class ReplicaFeed implements ReplicaFeedLink {
     this.snapshot = snapshot;
     this.lines += snapshot.header;
     this.phase = 'snapshot';
-    this.progressMs = host.clock.wallMs();
+    this.progressMs = host.clock.monotonicMs();
     // as in Redis, a replica counts as waiting during a diskless transfer
     if (!snapshot.endsWithMark) log.replicas.setState(this.replica.place, REPLICA_STATE.loading);
     this.continue();
@@ -153,7 +153,7 @@ export class ReplicaFeed implements ReplicaFeedLink {
     const { snapshot } = this;
     if (snapshot === null) return 0;
     const bytes = snapshot.read(this.buf);
-    this.progressMs = this.parts.host.clock.wallMs();
+    this.progressMs = this.parts.host.clock.monotonicMs();
     if (snapshot.isComplete) this.endSnapshot(snapshot);
     return bytes;
   }
@@ -202,7 +202,7 @@ export class ReplicaFeed implements ReplicaFeedLink {
     const { log, limits, host, counters } = this.parts;
     const { hardBytes, softBytes, softMs } = limits.output[OUTPUT_CLASS.replica];
     const bytes = log.headNow() - log.replicas.cursor(this.replica.place);
-    const nowMs = host.clock.wallMs();
+    const nowMs = host.clock.monotonicMs();
     if (bytes <= softBytes) this.behindSinceMs = 0;
     else if (this.behindSinceMs === 0) this.behindSinceMs = nowMs;
     const isLate = this.behindSinceMs !== 0 && nowMs - this.behindSinceMs > softMs;

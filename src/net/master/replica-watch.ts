@@ -11,7 +11,7 @@ export class ReplicaWatch {
   private readonly settings: SettingsStore;
   private readonly access: ShardAccess;
   private readonly stream: StreamLog;
-  /** Unix ms; 0: nobody has looked yet. */
+  /** Monotonic ms; 0: nobody has looked yet. */
   private lastReplicaMs = 0;
 
   constructor(settings: SettingsStore, access: ShardAccess, stream: StreamLog) {

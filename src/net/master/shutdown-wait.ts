@@ -30,8 +30,8 @@ export class ShutdownWait {
     const { host, settings, stream, clientPause } = this.parts;
     if (stream.follows || (this.online().length === 0 && !clientPause.isMovingKeys)) return true;
     this.state = 'waiting';
-    stream.shutdownMs = host.clock.wallMs() + settings.number('shutdown-timeout') * 1000;
-    const mayWait = () => this.state === 'waiting' && host.clock.wallMs() < stream.shutdownMs;
+    stream.shutdownMs = host.clock.monotonicMs() + settings.number('shutdown-timeout') * 1000;
+    const mayWait = () => this.state === 'waiting' && host.clock.monotonicMs() < stream.shutdownMs;
     await clientPause.hold(this);
     await clientPause.waitForMoves(mayWait);
     const offset = stream.headNow();

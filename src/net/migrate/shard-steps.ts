@@ -68,11 +68,11 @@ export class ShardSteps {
   async delete(shard: number, { db, event, waitBits }: Deletion, choose: (ks: Keyspace) => number[]): Promise<number> {
     const { access, executor, dispatcher, durability } = this.worker;
     for (; ; await this.nextRing()) {
-      const nowMs = this.worker.readClock();
+      this.worker.readClock();
       const count = await this.read(shard, (ks) => {
         const isSettling = (access.headers[shard].i32[SHARD.interest] & INTEREST.settling) !== 0;
         const isPaused = (access.stateBits() & (waitBits() | STATE.loading | STATE.shuttingDown)) !== 0;
-        if (isSettling || isPaused || executor.ctx.records.isBehind(shard, nowMs)) return null;
+        if (isSettling || isPaused || executor.ctx.records.isBehind(shard, executor.clockMs)) return null;
         const entries = choose(ks);
         if (entries.length > 0) this.deleteEntries(ks, db, entries, event);
         return entries.length;

@@ -42,14 +42,14 @@ export class RoundQueue {
   continue(): void {
     if (this.orders.length === 0) return;
     const { worker, counters } = this;
-    const nowMs = worker.readClock();
+    worker.readClock();
     const { changes, reads } = worker.pushes;
     // subscribers get the keyspace events of the leader
     const { eventBits } = changes;
     changes.eventBits = 0;
     reads.beginForwarded(-1, -1, false);
     try {
-      this.applySlice(nowMs);
+      this.applySlice(worker.executor.clockMs);
     } catch (error) {
       if (!(error instanceof BadRoundError)) throw error;
       worker.control.die(new Error(`A committed round cannot be applied: ${error.message}`));

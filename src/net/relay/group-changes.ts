@@ -49,7 +49,7 @@ export class GroupChanges {
   private noteMaster(): void {
     const { host, settings, server } = this.worker;
     const master = leaderOf(this.raft);
-    const changedMs = server.nowMs();
+    const changedMs = server.monotonicMs();
     const before = this.master;
     this.master = master ?? before;
     if (master === null || before === null || master.id === before.id) return;

@@ -37,7 +37,7 @@ async function loadBy(acceptor: Acceptor, source: SyncSource, share: LoadShare):
   const { host, settings, supervisor, access } = acceptor;
   const worker = share.part;
   const bytes = typeof source === 'string' ? statSync(source, { throwIfNoEntry: false })?.size : 0;
-  beginShardLoad(access.headers[worker], host.clock.wallMs(), bytes ?? 0);
+  beginShardLoad(access.headers[worker], host.clock.monotonicMs(), bytes ?? 0);
   const sumShare = settings.flag('rdbchecksum') ? share : UNSUMMED;
   const freesFirst = !settings.flag('replica-lazy-flush');
   const done = supervisor.next(worker, 'sync-loaded');

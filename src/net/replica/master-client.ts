@@ -135,7 +135,13 @@ function openSession({ server, replication }: WorkerThread, { socket }: MasterSo
   session.authenticated = true;
   // the master sends no SELECT where it continues
   session.db = Math.max(replication.database, 0);
-  session.record = server.clients.open({ id: session.id, addr, laddr, fd: socketFd(socket), nowMs: server.nowMs() });
+  session.record = server.clients.open({
+    id: session.id,
+    addr,
+    laddr,
+    fd: socketFd(socket),
+    nowMs: server.monotonicMs(),
+  });
   if (session.record < 0) throw new LinkError('there are too many clients');
   server.clients.setFlag(session.record, CLIENT_FLAG.master, true);
   return session;

@@ -104,7 +104,7 @@ export class MasterLink {
         },
         received: () => {
           this.silentSeconds = 0;
-          replication.link.noteInput(host.clock.wallMs());
+          replication.link.noteInput(host.clock.monotonicMs());
           this.continue();
         },
         lost: (reason) => this.lost(reason),
@@ -127,7 +127,7 @@ export class MasterLink {
     if (phase.name === 'snapshot') phase.receiver.abandon();
     if (phase.name === 'online') {
       phase.client.close();
-      worker.replication.link.noteDown(worker.host.clock.wallMs());
+      worker.replication.link.noteDown(worker.host.clock.monotonicMs());
     }
     this.enter({ name: 'down' });
   }

@@ -17,7 +17,7 @@ export class SlotImport extends MigrationJob {
   private openSteps = 0;
   /** Since the last step. Counted, not measured: while this process stands still, the source is not silent. */
   private silentMs = 0;
-  /** Unix ms when the claim was announced. */
+  /** Monotonic ms when the claim was announced. */
   private claimedMs = 0;
   private isConfirmed = false;
   private wake: () => void = () => {};
@@ -67,7 +67,9 @@ export class SlotImport extends MigrationJob {
     const timeoutMs = settings.number('cluster-node-timeout');
     // A silent source may have died. It serves nothing before it has asked (resumed-switch.ts). But this node may also be cut off, and
     // not know it yet. Then nobody has heard the claim, and the source will outbid it.
-    return this.silentMs > timeoutMs && this.hasMajoritySince(this.claimedMs + timeoutMs / 2);
+    const { clock } = this.acceptor.host;
+    const claimedUnixMs = this.claimedMs + clock.wallMs() - clock.monotonicMs();
+    return this.silentMs > timeoutMs && this.hasMajoritySince(claimedUnixMs + timeoutMs / 2);
   }
 
   /** Have most masters answered a ping after this time? */
@@ -144,7 +146,7 @@ export class SlotImport extends MigrationJob {
     this.enter('failover-granted');
     access.slotTable!.holdCommands(slots);
     const reply = await cluster!.command({ name: 'take-slots', slots, node: plan.source, epoch, mostEpoch });
-    this.claimedMs = this.acceptor.host.clock.wallMs();
+    this.claimedMs = this.acceptor.host.clock.monotonicMs();
     if ('error' in reply) this.problem = reply.error.replace(/^ERR /, '');
     this.throwIfStopped();
   }

@@ -42,7 +42,7 @@ export class SlotSnapshot {
     const { snapshots, saves, host } = (this.acceptor = acceptor);
     const pipe = createPipeMemory(1, PIPE_BYTES);
     this.pipe = new BroadcastPipe(pipe);
-    saves[SAVE.begunMs] = host.clock.wallMs();
+    saves[SAVE.begunMs] = host.clock.monotonicMs();
     const target = { shards, pipe, workers: [], dropsSlowReaders: true, asCommands: true };
     this.written = snapshots.write(cut, [target], true).then((result) => {
       saves[SAVE.begunMs] = 0;

@@ -22,6 +22,7 @@ function upkeepOf(server: InProcess): () => void {
   const { executor, reply } = server.parts();
   const maintenance = new ShardMaintenance({
     ctx: executor.ctx,
+    time: executor.time,
     latches: server.access.latches,
     headers: server.access.headers,
     owns: () => true,

@@ -326,6 +326,7 @@ export class InProcess {
       delayedSyncs: () => 0,
       pauseState: () => access.pauseState(),
       clockMicros: () => this.nowMs * 1000,
+      monotonicMs: () => this.nowMs,
       nowMs: () => this.nowMs,
       ringWorker() {},
     });
@@ -350,6 +351,7 @@ export class InProcess {
         stopsWritesAfterFailedSave: () => true,
       },
       nowMs: () => this.nowMs,
+      monotonicMs: () => this.nowMs,
       steadyMs: () => this.steadyMs(),
       scheduleBlocked() {},
       awaitJournal() {},
@@ -363,6 +365,7 @@ export class InProcess {
     if (options.replays) {
       ctx.replaysRecords = true;
       ctx.loadedMs = this.nowMs;
+      access.usage.advance(this.nowMs);
     }
     this.unsaid = new UnsaidChanges(ctx);
     this.executor = worker.executor;
@@ -416,6 +419,7 @@ export class InProcess {
     if (this.reader.read(frame, 0, frame.length, this.args) !== frame.length)
       throw new Error('the frame was not parsed whole');
     this.executor.clockMs = session.nowMs = this.nowMs;
+    this.access.usage.advance(this.nowMs);
     this.reply.resp = session.resp;
     const start = this.reply.pos;
     readSizeLimits(this.settings, this.access.limits);

@@ -82,6 +82,7 @@ function upkeepOf(server: InProcess): ShardMaintenance {
   let steadyMs = 0;
   return new ShardMaintenance({
     ctx: server.parts().executor.ctx,
+    time: server.parts().executor.time,
     latches: server.access.latches,
     headers: server.access.headers,
     owns: () => true,

@@ -25,6 +25,7 @@ function setup(stepMs: number, owns: (shard: number) => boolean, isAbandoned: (s
   let steadyMs = 0;
   const maintenance = new ShardMaintenance({
     ctx: worker.executor.ctx,
+    time: worker.executor.time,
     latches: worker.access.latches,
     headers: worker.access.headers,
     owns,
@@ -110,10 +111,12 @@ test('blocks that nobody needs any more are freed', () => {
   const { arena } = it.worker.access.spaces[0];
   const handle = arena.allocatePrivate(100_000);
   const live = arena.liveBlocks();
-  it.maintenance.tick(it.rig.nowMs - 1000);
+  // No key expires in these ticks.
+  it.rig.nowMs -= 20;
+  it.maintenance.tick(it.rig.nowMs);
   expect(arena.liveBlocks()).toBe(live);
   arena.unpin(handle);
-  it.maintenance.tick(it.rig.nowMs - 1000);
+  it.maintenance.tick(it.rig.nowMs);
   expect(arena.liveBlocks()).toBe(live - 1);
 });
 

@@ -29,7 +29,7 @@ class World {
   readonly worker = this.rig.workers[0];
   readonly client = this.worker.connect();
   readonly maintenance = new ShardMaintenance({
-    ...{ ctx: this.worker.executor.ctx, args: new Args(), reply: this.worker.reply },
+    ...{ ctx: this.worker.executor.ctx, time: this.worker.executor.time, args: new Args(), reply: this.worker.reply },
     ...{
       latches: this.worker.access.latches,
       headers: this.worker.access.headers,

@@ -238,6 +238,7 @@ export class RigWorker {
         spaces: access.spaces,
         shards: options.shards,
         nowMs: () => rig.nowMs,
+        monotonicMs: () => rig.nowMs,
       }) as unknown as ServerContext;
     const bells = access.doorbells;
     const made = createWorker({
@@ -256,6 +257,7 @@ export class RigWorker {
       ...{ args: this.args, reply: this.reply, counters: counters.own(0), makeContext },
       random32: () => rig.random32(),
       nowMs: () => rig.nowMs,
+      monotonicMs: () => rig.nowMs,
       steadyMs: () => rig.steadyMs(),
       scheduleBlocked() {},
       awaitJournal() {},
@@ -299,6 +301,7 @@ export class RigWorker {
     this.reader.authenticated = true;
     this.reader.read(frame, 0, frame.length, this.args);
     this.executor.clockMs = this.rig.nowMs;
+    this.access.usage.advance(this.rig.nowMs);
     const outcome = this.dispatcher.dispatch(client.session, this.args);
     this.dispatcher.publish();
     // the read buffer is used again for the next batch

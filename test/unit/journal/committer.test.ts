@@ -42,7 +42,7 @@ function start(...policies: Policy[]): void {
   committer = new Committer({
     memory,
     files,
-    clock: { wallMs: () => nowMs, steadyMs: () => nowMs },
+    clock: { wallMs: () => nowMs, monotonicMs: () => nowMs, steadyMs: () => nowMs },
     ring: (thread) => rung.push(thread),
     report: (report) => reports.push(report),
   });

@@ -121,6 +121,7 @@ describe('key events', () => {
     take();
     const maintenance = new ShardMaintenance({
       ctx: server.parts().executor.ctx,
+      time: server.parts().executor.time,
       latches: server.access.latches,
       headers: server.access.headers,
       owns: () => true,

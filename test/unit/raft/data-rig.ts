@@ -73,6 +73,8 @@ export class DataRig {
       ...{ ...access, ctx, commands: executor.commands, memory: executor.memory, journals: this.journals },
       doorbell: access.doorbells[FIRST_WORKER],
       hasher: new HalfSipHash(...this.rig.shared.hashKey),
+      nowMs: () => this.rig.nowMs,
+      steadyMs: () => this.rig.steadyMs(),
       awaitJournal() {},
       fail(error) {
         throw error;
