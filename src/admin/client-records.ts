@@ -1,11 +1,11 @@
 /**
  * Client connections in shared memory, for CLIENT LIST, CLIENT KILL, WATCH and blocking commands. Each connection has one record.
  *
- *   head     for each worker:  Int32 [ its connections | 1: a client is to be closed ], Float64 [ what it has added to the memory of clients ]
+ *   head     for each worker:  Int32 [ its connections | 1: a client is to be closed ], Float64 [ what it has added to the memory of clients | to the part that counts for maxmemory ]
  *            then the pool:  Int64 [ the last client id ], Int32 [ lock | open records | records ever used | first free record + 1 | lock of evictLargest ]
  *   records  one pool for all workers: a connection that moves to another worker keeps its record
  *   record   1088 bytes:
- *     0..63    Int32: sequence, state, kill word, flags, db, command id, fd, resp, lengths of the six texts
+ *     0..63    Int32: sequence, state, kill word, flags, db, command id, fd, resp, lengths of the six texts, bytes that count for maxmemory, 1: not logged in
  *     64..127  Float64: id, created ms, last used ms, bytes of: query, output, all memory, arguments, free query buffer
  *     128..    texts with fixed places: addr, laddr, name, libName, libVersion, user
  *     1024..   Int32: subscriptions to channels, patterns, shard channels | Float64: id of the client that gets its invalidations
@@ -24,7 +24,7 @@
  * Invariant 5: a record never uses a ticket twice, not even for different connections.
  * Invariant 6: the other numbers are single stores and may be from different moments.
  */
-import { bufferOf, doublesOf, sharedBytes, wordsOf } from '../../native-free-shm/shared-bytes.ts';
+import { bufferOf, doublesOf, sparseBytes, wordsOf } from '../../native-free-shm/shared-bytes.ts';
 import { spinPause } from '../../native-free-shm/spin-pause.ts';
 import { underWordLock } from '../../native-free-shm/word-lock.ts';
 
@@ -41,6 +41,8 @@ const COMMAND = 5;
 const FD = 6;
 const RESP = 7;
 const LENGTHS = 8;
+const COUNTED = 14;
+const IS_ANONYMOUS = 15;
 const SUBSCRIPTIONS = 256;
 
 const D_ID = 8;
@@ -84,12 +86,15 @@ const HEAD_OPEN = 0;
 const HEAD_KILL_WANTED = 1;
 const HEAD_DOUBLES_PER_WORKER = 8;
 const HEAD_D_TOTAL = 1;
+const HEAD_D_COUNTED = 2;
 const POOL = { lock: 2, open: 3, used: 4, firstFree: 5, evictionLock: 6 } as const;
 const POOL_WORDS = 8;
 /** Estimated memory of a subscription, a watched key or a tracked prefix. */
 const LISTED_BYTES = 128;
 /** Smaller buffers do not count: a running command has its arguments and its reply there. */
 const MIN_BUFFER_BYTES = 16 * 1024;
+/** At most this much of one connection counts for maxmemory, so a single client cannot evict the keys. Its own limits bound the rest. */
+const MAX_COUNTED_BYTES = 512 * 1024;
 
 /** A write takes a microsecond. After some milliseconds the writer must have died. */
 const READ_ATTEMPTS = 100_000;
@@ -195,7 +200,7 @@ function killWord(id: number): number {
 export function createClientRecords(workers: number, capacity: number): ClientRecordsMemory {
   return {
     head: new SharedArrayBuffer((workers * HEAD_WORDS_PER_WORKER + POOL_WORDS) * 4),
-    records: sharedBytes(capacity * RECORD_BYTES),
+    records: sparseBytes(capacity * RECORD_BYTES),
     workers,
     capacity,
   };
@@ -255,6 +260,7 @@ export class ClientRecords {
     this.f64.fill(0, d + D_QUERY, d + D_QUERY_FREE + 1);
     i32.fill(0, w + SUBSCRIPTIONS, w + SUBSCRIPTIONS + 3);
     this.f64[d + D_REDIRECT] = -1;
+    i32[w + IS_ANONYMOUS] = 0;
     i32[w + QUEUED] = 0;
     i32[w + WATCHED] = 0;
     i32[w + PREFIXES] = 0;
@@ -288,6 +294,7 @@ export class ClientRecords {
     if (this.i32[w + STATE] !== STATE_OPEN) throw new Error(`client record ${record} is not open`);
     this.totals[this.worker * HEAD_DOUBLES_PER_WORKER + HEAD_D_TOTAL] -= this.f64[record * RECORD_DOUBLES + D_TOTAL];
     this.f64[record * RECORD_DOUBLES + D_TOTAL] = 0;
+    this.setCounted(record, 0);
     Atomics.add(this.i32, w + SEQUENCE, 1);
     this.i32[w + STATE] = STATE_FREE;
     Atomics.add(this.i32, w + SEQUENCE, 1);
@@ -328,8 +335,10 @@ export class ClientRecords {
     this.f64[record * RECORD_DOUBLES + D_LAST] = nowMs;
   }
 
-  buffers(record: number, sizes: ClientBuffers): void {
+  /** `isAnonymous`: the client has not logged in, so none of its memory counts for maxmemory. */
+  buffers(record: number, sizes: ClientBuffers, isAnonymous = false): void {
     const d = record * RECORD_DOUBLES;
+    this.i32[record * RECORD_WORDS + IS_ANONYMOUS] = +isAnonymous;
     this.f64[d + D_QUERY] = sizes.queryBytes;
     this.f64[d + D_QUERY_FREE] = sizes.queryFreeBytes;
     this.f64[d + D_ARGUMENTS] = sizes.argumentBytes;
@@ -349,18 +358,28 @@ export class ClientRecords {
       RECORD_BYTES + (buffers < MIN_BUFFER_BYTES ? 0 : buffers) + f64[d + D_QUEUED_BYTES] + listed * LISTED_BYTES;
     this.totals[this.worker * HEAD_DOUBLES_PER_WORKER + HEAD_D_TOTAL] += total - f64[d + D_TOTAL];
     f64[d + D_TOTAL] = total;
+    this.setCounted(record, i32[w + IS_ANONYMOUS] === 0 ? Math.min(total - RECORD_BYTES, MAX_COUNTED_BYTES) : 0);
   }
 
-  /** Memory of all connections besides their records, which are there from the start. */
+  private setCounted(record: number, bytes: number): void {
+    const at = record * RECORD_WORDS + COUNTED;
+    this.totals[this.worker * HEAD_DOUBLES_PER_WORKER + HEAD_D_COUNTED] += bytes - this.i32[at];
+    this.i32[at] = bytes;
+  }
+
+  /** The memory of connections that counts for maxmemory. Their records do not, because they are there from the start. */
   dynamicBytes(): number {
-    return this.totalBytes() - this.count() * RECORD_BYTES;
+    return this.sumOfWorkers(HEAD_D_COUNTED);
   }
 
   /** Memory of all connections. */
   totalBytes(): number {
+    return this.sumOfWorkers(HEAD_D_TOTAL);
+  }
+
+  private sumOfWorkers(figure: number): number {
     let sum = 0;
-    for (let worker = 0; worker < this.workers; worker++)
-      sum += this.totals[worker * HEAD_DOUBLES_PER_WORKER + HEAD_D_TOTAL];
+    for (let worker = 0; worker < this.workers; worker++) sum += this.totals[worker * HEAD_DOUBLES_PER_WORKER + figure];
     return sum;
   }
 

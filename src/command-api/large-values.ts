@@ -29,6 +29,8 @@ export class LargeValues {
   active = false;
   private privates: PrivateBlocks | null = null;
   private outCount = 0;
+  /** The total size of the values that the reply waits for. */
+  pinnedBytes = 0;
   private readonly outArenas: Arena[] = [];
   private readonly outHandles: number[] = [];
   private readonly outSources: Buffer[] = [];
@@ -53,6 +55,9 @@ export class LargeValues {
 
   /** The same for source[start, end) in the long block `handle`. */
   replyBlock(arena: Arena, handle: number, source: Buffer, start: number, end: number, reply: ReplyWriter): void {
+    const bytes = this.pinnedBytes + end - start;
+    if (reply.isCut || reply.pos + bytes > reply.most) return reply.cut(bytes);
+    this.pinnedBytes = bytes;
     arena.pin(handle);
     const i = this.outCount++;
     this.outArenas[i] = arena;
@@ -69,16 +74,12 @@ export class LargeValues {
     return this.outCount;
   }
 
-  /** Their total size. */
-  get pinnedBytes(): number {
-    let bytes = 0;
-    for (let i = 0; i < this.outCount; i++) bytes += this.outEnds[i] - this.outStarts[i];
-    return bytes;
-  }
-
   /** Unpins all but the first `kept` values, because an error replaces the rest of the reply. */
   dropReplies(kept = 0): void {
-    for (let i = kept; i < this.outCount; i++) this.outArenas[i].unpin(this.outHandles[i]);
+    for (let i = kept; i < this.outCount; i++) {
+      this.outArenas[i].unpin(this.outHandles[i]);
+      this.pinnedBytes -= this.outEnds[i] - this.outStarts[i];
+    }
     this.outCount = kept;
     this.active = kept !== 0 || this.privates !== null;
   }

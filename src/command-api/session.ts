@@ -114,6 +114,10 @@ export interface Peer extends PushPeer {
   stream(buf: Buffer, start: number, end: number): boolean;
   /** Output that the system has not taken yet. */
   readonly unsentBytes: number;
+  /** The bytes of output that may still be added before the connection is closed. */
+  readonly outputRoom: number;
+  /** Closes the connection because a reply does not fit into `outputRoom`. */
+  closeOverOutput(): void;
 }
 
 /** As Session.onceNumber: CLIENT ONCE has failed, so the next request is refused. */

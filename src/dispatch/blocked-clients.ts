@@ -376,7 +376,7 @@ export class BlockedClients implements WaitingClients {
     if (served.kind === SERVED_KIND.again) this.runAgain(blocked);
     else if (served.kind === SERVED_KIND.timeout) this.answer(blocked, blocked.timedOut, NO_COMMAND);
     else if (served.kind === SERVED_KIND.error) this.answer(blocked, (to) => to.error(UNBLOCKED), NO_COMMAND);
-    else this.answer(blocked, (to) => to.raw(reply, 0, reply.length), served);
+    else this.answer(blocked, (to) => (reply.length === 0 ? to.cut(1) : to.raw(reply, 0, reply.length)), served);
   }
 
   /** Another thread has refused the command, and this one writes that into ACL LOG. */

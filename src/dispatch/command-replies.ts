@@ -98,11 +98,13 @@ export class CommandReplies {
     session.closeAfterReply = true;
   }
 
-  /** Takes a reply out of the buffer and passes it to a parked session. */
+  /** Takes a reply out of the buffer and passes it to a parked session. A reply that is cut closes the connection. */
   complete(session: Session, start: number): void {
     const { reply } = this;
-    const bytes = Buffer.from(reply.buf.subarray(start, reply.pos));
+    const bytes = reply.isCut ? null : Buffer.from(reply.buf.subarray(start, reply.pos));
     reply.rewind(start);
-    session.peer?.complete(bytes);
+    if (bytes !== null) return session.peer?.complete(bytes);
+    this.batch.written.takeBack(reply, start);
+    session.peer?.closeOverOutput();
   }
 }

@@ -542,11 +542,13 @@ export class Dispatcher {
     this.executor.clockMs = this.server.nowMs();
     session.nowMs = this.server.monotonicMs();
     const start = reply.mark();
-    const kept = reply.resp;
+    const { resp, most } = reply;
     reply.resp = session.resp;
+    reply.most = start + (session.peer?.outputRoom ?? 0);
     if (session.asking === ASKING.now && session.multi === null) session.asking = ASKING.next;
     const outcome = this.dispatch(session, args);
-    reply.resp = kept;
+    reply.resp = resp;
+    reply.most = most;
     if (outcome === ANSWERED) this.replies.complete(session, start);
     else if (session.blocked !== null) session.peer?.waits();
   };

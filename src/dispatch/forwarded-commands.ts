@@ -82,18 +82,21 @@ export class ForwardedCommands {
       executor.batch.touch(replyShard(buf, start, i), replyPosition(buf, start, i));
     const mark = reply.mark();
     if (replyWrote(buf, start)) executor.batch.noteWrite(command, mark);
-    reply.raw(buf, replyBytesStart(buf, start), end);
+    const bytesStart = replyBytesStart(buf, start);
+    if (bytesStart === end) reply.cut(1);
+    else reply.raw(buf, bytesStart, end);
     replies.finish(session, command, mark);
     replies.complete(session, mark);
   }
 
   /**
    * Sends the reply that begins at `start` of the reply buffer to `worker`, whose client the command came from. That worker delays it until
-   * the changes that it shows are durable.
+   * the changes that it shows are durable. A reply that is cut travels as an empty one.
    */
   sendReply(worker: number, request: number, start: number): void {
     const { transport, executor, reply } = this.parts;
     const { touched, touchedCount, shown, wrote } = executor.batch;
+    if (reply.isCut) reply.rewind(start);
     if (replyMessageBytes(touchedCount, reply.pos - start) > transport.maxMessageBytes(worker)) {
       reply.rewind(start);
       reply.error(REPLY_TOO_LONG);

@@ -23,6 +23,8 @@ export class MemoryBudget implements MemoryLimit {
   private readonly snapshots: readonly CopyOnWriteStore[];
   /** maxmemory-clients in bytes. Connections beyond it are being closed, so keys are not evicted for their memory. */
   maxClientBytes = Number.POSITIVE_INFINITY;
+  /** The limit for a reply that this thread makes for a client of another thread. */
+  maxReplyBytes = Number.POSITIVE_INFINITY;
   private readonly clientBytes: () => number;
   private readonly scriptBytes: () => number;
 

@@ -232,6 +232,7 @@ export class ReadyKeys {
     else if (!this.latchFor(command)) return UNSETTLED;
     this.begin();
     reply.rewind(0);
+    reply.most = executor.memory.maxReplyBytes;
     reply.resp = (who.options & REQUEST_OPTION.resp3) !== 0 ? 3 : 2;
     const isReady = command.spec.isReady;
     const waitsForTime = executor.isAhead && executor.waitsForTime(command.isWrite, ctx.nowMs);
@@ -261,8 +262,10 @@ export class ReadyKeys {
       wrote: command.isWrite && refusal === null,
       ranMs,
       shards: own,
-      reply: Buffer.from(reply.buf.subarray(0, reply.pos)),
+      // A reply that is cut travels as an empty one.
+      reply: Buffer.from(reply.buf.subarray(0, reply.isCut ? 0 : reply.pos)),
     });
+    reply.rewind(0);
     return SERVED;
   }
 

@@ -185,7 +185,8 @@ export class Transactions {
       modes?.finish(reply, mark, this.gaps.length === 0);
       if (!atomicBatch.end(reply, exec, mark)) this.changed.length = 0;
       session.applyDeferredSettings();
-      if (this.gaps.length > 0) this.detachReply(session, mark);
+      // The connection of a cut reply is closed, and does not wait for the missing parts.
+      if (this.gaps.length > 0 && !reply.isCut) this.detachReply(session, mark);
       else executor.batch.written.addElements(mark, this.changed);
     }
     modes?.endTransaction();

@@ -188,12 +188,14 @@ export class WaitingCommands {
     }
     executor.clockMs = server.nowMs();
     const start = reply.mark();
-    const kept = reply.resp;
+    const { resp, most } = reply;
     reply.resp = item.resp;
+    reply.most = start + (item.session?.peer?.outputRoom ?? executor.memory.maxReplyBytes);
     evictor.makeRoomFor(item.command, item.args, item.db);
     const bits = facts.stateBits();
     const outcome = slotGate === null ? this.run(item, bits, false) : this.runInSlot(item, bits, slotGate);
-    reply.resp = kept;
+    reply.resp = resp;
+    reply.most = most;
     if (outcome === REDIRECTED) {
       this.abandon(item);
       replies.redirect(item.session!, item.command, slotGate!.error, start);

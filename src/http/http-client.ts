@@ -5,8 +5,10 @@
  * it, and so does another user, or a change of the user's password or rights.
  */
 
+import type { ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import Denque from 'denque';
+import type { HeapAccount } from '../../native-free-shm/heap-budget.ts';
 import type { User } from '../acl/user.ts';
 import { authenticate, WRONG_PASSWORD } from '../command-api/authentication.ts';
 import { REPLY_MODE } from '../command-api/reply-mode.ts';
@@ -21,6 +23,8 @@ const frames = new CommandFrames();
 
 /** A client that sends more requests before it gets an answer is disconnected. */
 const MOST_WAITING = 1000;
+/** The waiting requests of a client that has not logged in may use this much of the heap. */
+const MAX_ANONYMOUS_WAITING_BYTES = 64 * 1024;
 
 export const NO_PASSWORD = 'NOAUTH Authentication required.';
 export const TOO_MANY_CLIENTS = 'ERR max number of clients reached';
@@ -40,10 +44,13 @@ export class HttpClient implements ReplyTaker {
   private isClosed = false;
   /** Requests that came before the answer to the one before them. */
   private waiting: Denque<HttpExchange> | null = null;
+  /** The heap memory of the waiting requests. */
+  private readonly account: HeapAccount;
   private readonly answer: (exchange: HttpExchange) => void;
 
   /** `answer` gets the requests. Each must end with a call of `finish`. */
-  constructor(socket: Socket, worker: HttpWorker, answer: (exchange: HttpExchange) => void) {
+  constructor(socket: Socket, worker: HttpWorker, account: HeapAccount, answer: (exchange: HttpExchange) => void) {
+    this.account = account;
     this.socket = socket;
     this.worker = worker;
     this.answer = answer;
@@ -53,28 +60,46 @@ export class HttpClient implements ReplyTaker {
 
   /** Has the request answered as soon as all earlier ones have been. */
   begin(exchange: HttpExchange): void {
-    if (this.isBusy) {
-      this.waiting ??= new Denque();
-      if (this.waiting.push(exchange) > MOST_WAITING) this.socket.destroy();
-    } else {
-      this.isBusy = true;
-      this.answer(exchange);
-    }
+    if (this.socket.destroyed) return;
+    if (this.isBusy) return this.enqueue(exchange);
+    this.isBusy = true;
+    this.answer(exchange);
   }
 
-  /** The request has been answered. */
-  finish(): void {
+  private enqueue(exchange: HttpExchange): void {
+    const { account } = this;
+    const bytes = exchange.heapBytes;
+    const waiting = (this.waiting ??= new Denque());
+    const isAnonymous = this.user === null && !this.server.users.isOpen;
+    const isTooMuch = isAnonymous
+      ? account.bytes + bytes > MAX_ANONYMOUS_WAITING_BYTES
+      : waiting.length >= MOST_WAITING;
+    if (isTooMuch || !account.reserve(bytes)) this.socket.destroy();
+    else waiting.push(exchange);
+  }
+
+  /** The request has been answered. The next one waits until the system has taken the response, so unread responses do not pile up. */
+  finish(response: ServerResponse): void {
     this.taker = null;
     if (this.connection !== null && !isClean(this.connection.session, this.user)) process.nextTick(this.leave);
+    if (response.writableLength > 0) response.once('finish', () => this.answerNext());
+    else this.answerNext();
+  }
+
+  private answerNext(): void {
     const next = this.waiting?.shift();
-    if (next === undefined) this.isBusy = false;
+    this.isBusy = next !== undefined;
+    if (next === undefined) return;
+    this.account.release(next.heapBytes);
     // not now: replies are being sent, and no command may run meanwhile
-    else setImmediate(() => this.isClosed || this.answer(next));
+    setImmediate(() => this.isClosed || this.answer(next));
   }
 
   /** The HTTP connection has ended. */
   close(): void {
     this.isClosed = true;
+    this.waiting = null;
+    this.account.release(this.account.bytes);
     this.leave();
   }
 

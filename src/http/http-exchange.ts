@@ -6,6 +6,9 @@ import { type HttpClient, TOO_MANY_CLIENTS } from './http-client.ts';
 import { type ReplyValue, readReplies } from './reply-values.ts';
 
 const JSON_TYPE = 'application/json';
+/** The objects of a request and its response take about this much of the heap, and so does each name and value of a header. */
+const REQUEST_HEAP_BYTES = 2048;
+const HEADER_HEAP_BYTES = 64;
 
 export class HttpExchange {
   readonly request: IncomingMessage;
@@ -25,6 +28,12 @@ export class HttpExchange {
     const mark = url.indexOf('?');
     this.path = mark < 0 ? url : url.slice(0, mark);
     this.query = mark < 0 ? '' : url.slice(mark + 1);
+  }
+
+  /** An estimate of the heap memory that the request takes while it waits. */
+  get heapBytes(): number {
+    const bytes = REQUEST_HEAP_BYTES + this.path.length + this.query.length;
+    return this.request.rawHeaders.reduce((sum, text) => sum + HEADER_HEAP_BYTES + text.length, bytes);
   }
 
   /** Runs a part of the answer. What it throws becomes status 500. */
@@ -156,6 +165,6 @@ export class HttpExchange {
     if (this.isFinished) return;
     this.isFinished = true;
     this.response.end(lastPart);
-    this.client.finish();
+    this.client.finish(this.response);
   }
 }

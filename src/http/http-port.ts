@@ -7,6 +7,7 @@
  */
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
+import { HEAP_SHARE, HeapAccount, HeapBudget } from '../../native-free-shm/heap-budget.ts';
 import type { Session } from '../command-api/session.ts';
 import { findForeign, findUnproven } from './browser-guard.ts';
 import type { HttpWorker } from './command-connection.ts';
@@ -21,11 +22,14 @@ const REQUEST_MS = 300_000;
 const IDLE_MS = 75_000;
 const CHECK_MS = 2000;
 const MAX_HEADER_BYTES = 16 * 1024;
+/** Node.js keeps two strings for each header, however short it is. */
+const MAX_HEADERS = 128;
 
 export class HttpPort {
   private readonly worker: HttpWorker;
   private readonly server: Server;
   private readonly clients = new Map<Socket, HttpClient>();
+  private readonly budget = new HeapBudget(HEAP_SHARE.httpRequests);
 
   constructor(worker: HttpWorker) {
     this.worker = worker;
@@ -36,6 +40,7 @@ export class HttpPort {
       },
       (request, response) => this.onRequest(request, response),
     );
+    this.server.maxHeadersCount = MAX_HEADERS + 1;
     // has the server check its timeouts, although it does not listen
     this.server.emit('listening');
   }
@@ -43,7 +48,7 @@ export class HttpPort {
   /** Serves a new, paused connection. */
   adopt(socket: Socket): void {
     if (socket.destroyed) return;
-    const client = new HttpClient(socket, this.worker, answer);
+    const client = new HttpClient(socket, this.worker, new HeapAccount(this.budget), answer);
     this.clients.set(socket, client);
     socket.on('close', () => {
       this.clients.delete(socket);
@@ -77,6 +82,11 @@ function answer(exchange: HttpExchange): void {
 /** False: the request is refused, and the response says why. */
 function isAllowed(exchange: HttpExchange, route: Route): boolean {
   const { request, client } = exchange;
+  // The parser has dropped the further headers, which the checks below might need.
+  if (request.rawHeaders.length > 2 * MAX_HEADERS) {
+    exchange.fail(431, `ERR the request has more than ${MAX_HEADERS} headers`);
+    return false;
+  }
   if (!route.methods.includes(request.method ?? '')) {
     exchange.response.setHeader('Allow', route.methods.join(', '));
     exchange.fail(405, `ERR the method must be ${route.methods.join(' or ')}`);

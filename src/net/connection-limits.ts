@@ -16,6 +16,8 @@ export interface ConnectionLimits {
   /** client-query-buffer-limit and proto-max-bulk-len. */
   queryBytes: number;
   bulkBytes: number;
+  /** The limit for one reply, and for all unsent output of a client that has no hard limit. */
+  replyBytes: number;
   /** COMMANDLOG records requests and replies from these sizes on. */
   loggedRequestBytes: number;
   loggedReplyBytes: number;
@@ -26,16 +28,22 @@ export interface ConnectionLimits {
 /** In the order of the setting client-output-buffer-limit. */
 export const OUTPUT_CLASS = { normal: 0, replica: 1, pubsub: 2 } as const;
 
+/** These limits apply until a client has logged in. The input has room for the longest frame and one read. */
+export const MAX_ANONYMOUS_INPUT_BYTES = 1 << 20;
+export const MAX_ANONYMOUS_OUTPUT_BYTES = 64 * 1024;
+const MIN_REPLY_LIMIT = 2 ** 30;
+
 export function newConnectionLimits(): ConnectionLimits {
   const output = Object.values(OUTPUT_CLASS).map(() => ({ hardBytes: 0, softBytes: 0, softMs: 0 }));
   const loggedRequestBytes = Number.POSITIVE_INFINITY;
   const loggedReplyBytes = Number.POSITIVE_INFINITY;
-  return { queryBytes: 0, bulkBytes: 0, loggedRequestBytes, loggedReplyBytes, output };
+  return { queryBytes: 0, bulkBytes: 0, replyBytes: MIN_REPLY_LIMIT, loggedRequestBytes, loggedReplyBytes, output };
 }
 
 export function readConnectionLimits(settings: SettingsStore, into: ConnectionLimits): void {
   into.queryBytes = settings.number('client-query-buffer-limit');
   into.bulkBytes = settings.number('proto-max-bulk-len');
+  into.replyBytes = Math.max(MIN_REPLY_LIMIT, 2 * into.bulkBytes);
   into.loggedRequestBytes = loggedFrom(settings, 'request');
   into.loggedReplyBytes = loggedFrom(settings, 'reply');
   const first = INDEX['client-output-buffer-limit'];

@@ -1,12 +1,19 @@
 /** The unsent output of a client (in the outbox, in the kernel's queue, pending pushes), and the limits on it. */
 import type { Socket } from 'node:net';
 import { COUNTER } from '../admin/server-counters.ts';
+import { LINK_STATE } from '../command-api/relayed.ts';
 import type { Session } from '../command-api/session.ts';
 import type { Host } from '../env/host.ts';
-import { type ConnectionLimits, OUTPUT_CLASS, type OutputLimit } from './connection-limits.ts';
+import {
+  type ConnectionLimits,
+  MAX_ANONYMOUS_OUTPUT_BYTES,
+  OUTPUT_CLASS,
+  type OutputLimit,
+} from './connection-limits.ts';
 import { LocalSocket, type OutputWriter } from './local-socket.ts';
 import type { HeldOutput, OutputSink } from './outbox.ts';
 import { PendingPushes } from './pending-pushes.ts';
+import { outputLimitError } from './relay/link-protocol.ts';
 import { isEncrypted } from './socket-adoption.ts';
 import { SocketWriter } from './socket-writer.ts';
 import { TlsWriter } from './tls-writer.ts';
@@ -15,6 +22,8 @@ const NO_LIMIT: OutputLimit = { hardBytes: Number.POSITIVE_INFINITY, softBytes: 
 
 export interface OutputOwner {
   readonly session: Session;
+  /** The client has never been allowed to run commands. */
+  readonly isAnonymous: boolean;
   /** Output has left the outbox or the kernel's queue. Must not write into the reply buffer. */
   onOutputSent(): void;
   close(): void;
@@ -69,7 +78,11 @@ export class ConnectionOutput implements OutputSink {
 
   /** Output that may be added before the hard limit closes the client; may be negative. */
   hardRoom(): number {
-    return this.limit.hardBytes - this.bytes;
+    const { hardBytes } = this.limit;
+    const { replyBytes } = this.limits;
+    if (this.owner.isAnonymous) return Math.min(hardBytes, MAX_ANONYMOUS_OUTPUT_BYTES) - this.bytes;
+    if (hardBytes === Number.POSITIVE_INFINITY) return replyBytes - this.bytes;
+    return Math.min(hardBytes - this.bytes, replyBytes);
   }
 
   /** True if the output has been over the soft limit for too long. */
@@ -85,6 +98,14 @@ export class ConnectionOutput implements OutputSink {
   hasMoved(): boolean {
     const last = this.lastUnsentBytes;
     return last !== (this.lastUnsentBytes = this.writer.unsentBytes);
+  }
+
+  /** Tells a member whose client this connection stands for that the limit is exceeded. The line cannot overtake unsent output. */
+  reportLimitToMember(): void {
+    const { linkState, linkNonce } = this.owner.session;
+    if (linkState === LINK_STATE.none || this.bytes > 0 || this.closed) return;
+    const line = Buffer.from(`-${outputLimitError(linkNonce)}\r\n`);
+    this.send(line, 0, line.length);
   }
 
   send(buf: Buffer, start: number, end: number): boolean {

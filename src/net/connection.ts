@@ -38,7 +38,7 @@ import type { ReplyWriter } from '../resp/reply-writer.ts';
 import { NEED_MORE, PROTOCOL_ERROR, RequestReader } from '../resp/request-reader.ts';
 import type { ClientMemory } from './client-memory.ts';
 import { noteReply, noteRequest } from './command-sizes.ts';
-import type { ConnectionLimits } from './connection-limits.ts';
+import { type ConnectionLimits, MAX_ANONYMOUS_INPUT_BYTES } from './connection-limits.ts';
 import { ConnectionOutput, type OutputOwner } from './connection-output.ts';
 import type { InputBuffers } from './input-buffers.ts';
 import { LocalSocket } from './local-socket.ts';
@@ -112,6 +112,7 @@ export class Connection implements Peer, OutputOwner {
   readonly isFixed: boolean;
   /** The worker that it is to move to. */
   private destination = STAYS;
+  private hasLoggedIn = false;
 
   constructor(socket: Socket | LocalSocket, session: Session, thread: ConnectionThread, isFixed: boolean) {
     this.isFixed = isFixed;
@@ -121,6 +122,11 @@ export class Connection implements Peer, OutputOwner {
     this.session = session;
     this.thread = thread;
     session.peer = this;
+  }
+
+  /** RESET does not make a client anonymous again, because it may still have long replies to read. */
+  get isAnonymous(): boolean {
+    return !(this.hasLoggedIn ||= this.session.authenticated || this.session.server.users.isOpen);
   }
 
   // ---- input
@@ -205,7 +211,8 @@ export class Connection implements Peer, OutputOwner {
 
   /** Closes the connection if `more` bytes would exceed client-query-buffer-limit. */
   private checkInput(more: number): void {
-    if (this.input.bytes + more + this.parkedBytes > this.thread.limits.queryBytes) this.closeOverInput();
+    const maxBytes = this.isAnonymous ? MAX_ANONYMOUS_INPUT_BYTES : this.thread.limits.queryBytes;
+    if (this.input.bytes + more + this.parkedBytes > maxBytes) this.closeOverInput();
   }
 
   // ---- commands
@@ -245,6 +252,7 @@ export class Connection implements Peer, OutputOwner {
     const { thread, session, reader } = this;
     const { dispatcher, reply, limits } = thread;
     const open = session.server.users.isOpen;
+    const { isAnonymous } = this;
     const room = this.output.hardRoom();
     let endsAt = reply.pos + Math.min(BATCH_OUTPUT_BYTES, room);
     // only beyond this output can a reply be large enough for COMMANDLOG
@@ -296,6 +304,8 @@ export class Connection implements Peer, OutputOwner {
         }
       }
       reader.authenticated = open || session.authenticated;
+      // After a login the rest of the batch has the limits of a user.
+      if (isAnonymous && !this.isAnonymous) return this.runCommands(buf, pos, end, pipeline);
     }
     return pos;
   }
@@ -328,7 +338,7 @@ export class Connection implements Peer, OutputOwner {
    * to wait for the end of the script is kept, with all input after it.
    */
   serveInScript(buf: Buffer, args: Args): void {
-    const { session, thread, reader, output, socket } = this;
+    const { session, thread, output, socket } = this;
     if (socket instanceof LocalSocket) return;
     // it cannot leave before the script ends, and may bring SCRIPT KILL
     if (this.isLeaving) this.moveTo(STAYS);
@@ -337,25 +347,11 @@ export class Connection implements Peer, OutputOwner {
     const end = readNow(socket, buf);
     if (end === 0) return;
     thread.counters[COUNTER.netInputBytes] += end;
-    const { reply } = thread;
-    const { resp } = reply;
-    const mark = reply.mark();
-    reader.maxBulkBytes = thread.limits.bulkBytes;
     let pos = 0;
-    for (let waits = false; pos < end && !waits; ) {
-      reader.authenticated = session.server.users.isOpen || session.authenticated;
-      reply.resp = session.resp;
-      const next = reader.read(buf, pos, end, args);
-      if (next === PROTOCOL_ERROR) this.protocolError();
-      if (next < 0) break;
-      const outcome = args.count === 0 ? ANSWERED : thread.dispatcher.dispatchInScript(session, args);
-      if (outcome !== LATER) pos = next;
-      if (session.closeAfterReply) this.ending = true;
-      waits = outcome !== ANSWERED || this.ending;
-    }
-    const answer = Buffer.from(reply.buf.subarray(mark, reply.pos));
-    reply.rewind(mark);
-    reply.resp = resp;
+    const answer = thread.reply.writeAside(output.hardRoom(), () => {
+      pos = this.runInScript(buf, end, args);
+    });
+    if (answer === null) return this.closeOverOutput();
     if (answer.length > 0) output.send(answer, 0, answer.length);
     if (this.ending) return this.endIfDone();
     if (pos === end || this.closed) return;
@@ -364,13 +360,32 @@ export class Connection implements Peer, OutputOwner {
     this.scheduleResume();
   }
 
+  /** Runs the commands of buf[0, end) that need not wait for the script. Returns where the rest begins. */
+  private runInScript(buf: Buffer, end: number, args: Args): number {
+    const { session, thread, reader } = this;
+    reader.maxBulkBytes = thread.limits.bulkBytes;
+    let pos = 0;
+    for (let waits = false; pos < end && !waits; ) {
+      reader.authenticated = session.server.users.isOpen || session.authenticated;
+      thread.reply.resp = session.resp;
+      const next = reader.read(buf, pos, end, args);
+      if (next === PROTOCOL_ERROR) this.protocolError();
+      if (next < 0) break;
+      const outcome = args.count === 0 ? ANSWERED : thread.dispatcher.dispatchInScript(session, args);
+      if (outcome !== LATER) pos = next;
+      if (session.closeAfterReply) this.ending = true;
+      waits = outcome !== ANSWERED || this.ending;
+    }
+    return pos;
+  }
+
   // ---- output
 
   /** Ends a batch whose output begins at `start` of the reply buffer. `isLate`: see Outbox.endBatch. */
   private endBatch(start: number, isLate = false): void {
     const { reply, outbox, pushes } = this.thread;
     const made = reply.pos - start;
-    if (made > 0 && made > this.output.hardRoom()) {
+    if (reply.isCut || (made > 0 && made > this.output.hardRoom())) {
       reply.rewind(start);
       this.closeOverOutput();
     }
@@ -398,7 +413,7 @@ export class Connection implements Peer, OutputOwner {
     const { bytes: queryBytes, freeBytes: queryFreeBytes } = this.input;
     const { bytes: outputBytes } = this.output;
     const sizes = { queryBytes, queryFreeBytes, argumentBytes: this.parkedBytes, outputBytes };
-    this.thread.clientRecords.buffers(this.session.record, sizes);
+    this.thread.clientRecords.buffers(this.session.record, sizes, this.isAnonymous);
     this.showsSizes = queryBytes + queryFreeBytes + this.parkedBytes + outputBytes > 0;
     this.thread.clientMemory.enforce(this.session.nowMs);
   }
@@ -443,14 +458,14 @@ export class Connection implements Peer, OutputOwner {
 
   push(bytes: Buffer, start: number, end: number, shard: number): void {
     if (this.closed || this.ending) return;
-    this.output.pushes.add(bytes, start, end, shard);
-    if (this.output.hardRoom() < 0) this.closeOverOutput();
+    if (end - start > this.output.hardRoom()) this.closeOverOutput();
+    else this.output.pushes.add(bytes, start, end, shard);
   }
 
   pushShared(pushes: SharedPushes, start: number, end: number): void {
     if (this.closed || this.ending) return;
-    this.output.pushes.addShared(pushes, start, end);
-    if (this.output.hardRoom() < 0) this.closeOverOutput();
+    if (end - start > this.output.hardRoom()) this.closeOverOutput();
+    else this.output.pushes.addShared(pushes, start, end);
   }
 
   flushPushes(): void {
@@ -491,6 +506,10 @@ export class Connection implements Peer, OutputOwner {
 
   get unsentBytes(): number {
     return this.output.bytes;
+  }
+
+  get outputRoom(): number {
+    return this.output.hardRoom();
   }
 
   // ---- pause and resume
@@ -642,12 +661,10 @@ export class Connection implements Peer, OutputOwner {
     this.closeOverLimit(COUNTER.inputLimitDisconnections, 'Closing client that reached max query buffer length: ', '');
   }
 
-  private closeOverOutput(): void {
-    this.closeOverLimit(
-      COUNTER.outputLimitDisconnections,
-      'Client ',
-      ' closed for overcoming of output buffer limits.',
-    );
+  closeOverOutput(): void {
+    const reason = ' closed for overcoming of output buffer limits.';
+    this.output.reportLimitToMember();
+    this.closeOverLimit(COUNTER.outputLimitDisconnections, 'Client ', reason);
   }
 
   private closeOverLimit(counter: number, before: string, after: string): void {

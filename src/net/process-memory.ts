@@ -29,10 +29,10 @@ import { newHistoryId } from '../replication/history-id.ts';
 import { createReplicationMemory } from '../replication/replication-memory.ts';
 import { createScriptStore } from '../scripting/script-store.ts';
 import { arenaRoom, createSharedMemory } from '../shard/shared-memory.ts';
+import { clientCapacity } from '../threads/open-files.ts';
 import { mostWorkers } from '../threads/worker-count.ts';
 import { TlsStore } from './tls-store.ts';
 
-const MAX_CLIENT_RECORDS = 1 << 20;
 /** More parallel syncs do not make a disk faster. */
 const MAX_SYNC_LANES = 3;
 
@@ -68,10 +68,8 @@ export function createProcessMemory(
       isStriped,
       feedsRounds: settings.flag('raft'),
     }),
-    clients: createClientRecords(
-      workers,
-      Math.min(firstWorkers * (settings.number('maxclients') + 64), MAX_CLIENT_RECORDS),
-    ),
+    // There is a record for every value that CONFIG SET maxclients can accept.
+    clients: createClientRecords(workers, clientCapacity()),
     counters: new SharedArrayBuffer(Counters.bytes(COUNTER_NAMES, workers + 1)),
     commandStats: createCommandStats(COMMAND_ROOM, workers),
     errorStats: createErrorStats(workers),

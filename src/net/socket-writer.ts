@@ -5,11 +5,15 @@
  * Invariant: bytes that the kernel did not take at once stay referenced by their request until it ends.
  */
 import type { Socket } from 'node:net';
+import { OutputQueue } from './output-queue.ts';
 import { handleOf, learnFrom, type WriteHandle, type WriteRequest, writeDirectly } from './write-requests.ts';
 
 /** Views of longer ranges are not cached: they could keep a huge buffer alive. */
 const CACHED_BYTES = 4096;
 const CACHED_VIEWS = 256;
+/** With this many unfinished writes, further output waits in a queue. Each write keeps objects and a whole reply buffer alive. */
+const MAX_UNFINISHED_WRITES = 16;
+const QUEUED_WRITE_BYTES = 256 * 1024;
 
 let cachedBuf: Buffer | null = null;
 /** By start of the range, in steps of 16 bytes. */
@@ -38,6 +42,9 @@ export class SocketWriter {
   protected readonly socket: Socket;
   protected readonly handle: WriteHandle | null;
   protected readonly onDrain: () => void;
+  /** The part of the pending bytes that the socket has not got yet. */
+  protected readonly waiting = new OutputQueue();
+  private unfinishedWrites = 0;
 
   /** `onDrain` is called when the kernel has taken all pending bytes. */
   constructor(socket: Socket, onDrain: () => void) {
@@ -48,11 +55,34 @@ export class SocketWriter {
 
   /** As pendingBytes, without what the kernel has taken of an unfinished write. Slower: calls into the library. */
   get unsentBytes(): number {
-    return this.pendingBytes === 0 || this.handle === null ? this.pendingBytes : this.handle.writeQueueSize;
+    if (this.pendingBytes === 0 || this.handle === null) return this.pendingBytes;
+    return this.handle.writeQueueSize + this.waiting.bytes;
   }
 
   /** Writes buf[start, end). True: the buffer may be reused. */
   write(buf: Buffer, start: number, end: number): boolean {
+    const mustWait = this.unfinishedWrites === MAX_UNFINISHED_WRITES || this.waiting.bytes > 0;
+    return mustWait ? this.wait(buf, start, end) : this.writeNow(buf, start, end);
+  }
+
+  protected wait(buf: Buffer, start: number, end: number): boolean {
+    this.pendingBytes += end - start;
+    return this.waiting.add(buf, start, end);
+  }
+
+  private endWrite(bytes: number): void {
+    const { waiting, socket } = this;
+    this.pendingBytes -= bytes;
+    this.unfinishedWrites--;
+    while (waiting.bytes > 0 && this.unfinishedWrites < MAX_UNFINISHED_WRITES && !socket.destroyed) {
+      const next = waiting.take(QUEUED_WRITE_BYTES);
+      this.pendingBytes -= next.length;
+      this.writeNow(next, 0, next.length);
+    }
+    if (this.pendingBytes === 0 && !socket.destroyed) this.onDrain();
+  }
+
+  private writeNow(buf: Buffer, start: number, end: number): boolean {
     const { handle, socket } = this;
     if (socket.destroyed) return true;
     if (handle === null || writeDirectly === null || socket.writableLength > 0)
@@ -71,12 +101,12 @@ export class SocketWriter {
   /** Counts and keeps the bytes of a write in progress. */
   private follow(request: WriteRequest, bytes: Buffer): void {
     this.pendingBytes += bytes.length;
+    this.unfinishedWrites++;
     request.buffer = bytes;
     request.oncomplete = (status) => {
-      this.pendingBytes -= bytes.length;
       request.buffer = null;
       if (status < 0) this.socket.destroy();
-      else if (this.pendingBytes === 0) this.onDrain();
+      this.endWrite(bytes.length);
     };
     if (typeof request.writeStatus === 'number') request.oncomplete(request.writeStatus);
   }
@@ -87,15 +117,15 @@ export class SocketWriter {
     const bytes = buf.subarray(start, end);
     let counted = false;
     socket.write(bytes, () => {
-      if (!counted) return;
-      this.pendingBytes -= bytes.length;
-      if (this.pendingBytes === 0 && !socket.destroyed) this.onDrain();
+      if (counted) this.endWrite(bytes.length);
     });
     if (socket.writableLength === 0) return true;
     counted = true;
+    this.unfinishedWrites++;
     this.pendingBytes += bytes.length;
     return false;
   }
+
   /** Called every second. */
   sweep(): void {}
 

@@ -10,13 +10,10 @@ import { handleOf, type WriteHandle } from './write-requests.ts';
 
 /** Node.js gives the kernel up to ten records of 16 KB at once. More would stay encrypted in memory, and hold up other connections. */
 const PASS_BYTES = 128 * 1024;
-/** Shorter outputs are copied when they have to wait. */
-const COPIED_BYTES = 64 * 1024;
 
 export class TlsWriter extends SocketWriter {
   /** The socket below, whose queue shows what the kernel has not taken. */
   private readonly below: WriteHandle | null;
-  private readonly waiting: Buffer[] = [];
   private isWriting = false;
   private writes = 0;
   private writesAtSweep = 0;
@@ -42,14 +39,6 @@ export class TlsWriter extends SocketWriter {
     return passEnd === end || this.wait(buf, passEnd, end);
   }
 
-  private wait(buf: Buffer, start: number, end: number): boolean {
-    const isCopied = end - start <= COPIED_BYTES;
-    const bytes = buf.subarray(start, end);
-    this.waiting.push(isCopied ? Buffer.from(bytes) : bytes);
-    this.pendingBytes += end - start;
-    return isCopied;
-  }
-
   private encrypt(bytes: Buffer): void {
     this.isWriting = true;
     this.writes++;
@@ -66,8 +55,8 @@ export class TlsWriter extends SocketWriter {
     this.pendingBytes -= this.writingBytes;
     this.writingBytes = 0;
     if (this.socket.destroyed) return;
-    if (this.waiting.length > 0) {
-      const bytes = this.takeWaiting();
+    if (this.waiting.bytes > 0) {
+      const bytes = this.waiting.take(PASS_BYTES);
       this.pendingBytes -= bytes.length;
       this.encrypt(bytes);
     }
@@ -83,21 +72,6 @@ export class TlsWriter extends SocketWriter {
     const isLost = this.isWriting && this.writes === this.writesAtSweep && this.below?.writeQueueSize === 0;
     this.writesAtSweep = this.writes;
     if (isLost) this.socket.destroy();
-  }
-
-  /** Up to PASS_BYTES of the waiting outputs. */
-  private takeWaiting(): Buffer {
-    const { waiting } = this;
-    const [first] = waiting;
-    if (first.length > PASS_BYTES) {
-      waiting[0] = first.subarray(PASS_BYTES);
-      return first.subarray(0, PASS_BYTES);
-    }
-    let count = 0;
-    for (let bytes = 0; count < waiting.length && bytes + waiting[count].length <= PASS_BYTES; count++)
-      bytes += waiting[count].length;
-    const taken = waiting.splice(0, count);
-    return count === 1 ? first : Buffer.concat(taken);
   }
 
   /** Tells the client that the connection ends here: otherwise it could not tell the end from an attack that cuts it off. */

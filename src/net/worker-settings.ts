@@ -5,7 +5,7 @@ import { readSizeLimits } from '../commands/server/size-limits-setting.ts';
 import { EVENT_CLASS } from '../keyspace/key-events.ts';
 import { eventBitsOf } from '../pubsub/key-event-records.ts';
 import { READ_MODE } from '../raft/raft-memory.ts';
-import { readConnectionLimits } from './connection-limits.ts';
+import { OUTPUT_CLASS, readConnectionLimits } from './connection-limits.ts';
 import { readEvictionSettings } from './eviction-settings.ts';
 import type { WorkerThread } from './worker-thread.ts';
 
@@ -28,6 +28,7 @@ export function copySettings(worker: WorkerThread): void {
   const limit = clientBytes >= 0 ? clientBytes : (executor.memory.maxBytes * -clientBytes) / 100;
   executor.memory.maxClientBytes = limit || Number.POSITIVE_INFINITY;
   worker.clientMemory.setLimit(limit, worker.host.clock.monotonicMs());
+  executor.memory.maxReplyBytes = Math.min(limits.output[OUTPUT_CLASS.normal].hardBytes, limits.replyBytes);
   executor.ctx.maxBulkBytes = limits.bulkBytes;
   dispatcher.ringMode = enumWord('cross-shard', settings.number('cross-shard')) === 'ring';
   executor.ctx.keyChanges.isOn = settings.flag('raft') || mayHoldReplies(worker);

@@ -7,6 +7,9 @@
  * The buffer doubles when it is full. `takeOver` hands the written bytes to a caller that keeps them, because a socket could not send them
  * at once. The writer continues after them, or in a new buffer if little room is left.
  *
+ * The buffer does not grow for bytes beyond `most`. The output is then *cut*: further writes only advance `pos`, so a handler that has begun
+ * to change data can finish. Whoever sets `most` must check `isCut` before using the bytes.
+ *
  * Invariant 1: bytes below `floor` belong to such callers and are never written again.
  * Invariant 2: positions (`pos`, marks) stay valid when the buffer grows: bytes keep their offsets, only `buf` is replaced.
  */
@@ -18,6 +21,8 @@ const FIRST_BYTES = 256 * 1024;
 const KEPT_BYTES = 4 * 1024 * 1024;
 /** After takeOver(), the writer stays in the same buffer if at least this much is free. */
 const WORTH_KEEPING_BYTES = 64 * 1024;
+
+const NOT_CUT = -1;
 
 /** Room for a header or number: type byte, sign, 19 digits, CR LF, and the CR LF after a payload. */
 const HEADER_BYTES = 32;
@@ -66,6 +71,9 @@ export class ReplyWriter {
   /** Output buffer limit: a client whose replies pass this position is disconnected, so a long reply may stop there unfinished. */
   most = Number.POSITIVE_INFINITY;
   private floor = 0;
+  /** The position of the first byte that was dropped, or NOT_CUT. */
+  private cutAt = NOT_CUT;
+  /** The length of `buf`. It is 0 while the output is cut, which sends every write to `grow`. */
   private limit: number;
   /** Covers all of `buf`. */
   private view: DataView;
@@ -79,7 +87,7 @@ export class ReplyWriter {
   // ---- simple types
 
   ok(): void {
-    if (this.pos + HEADER_BYTES > this.limit) this.grow(HEADER_BYTES);
+    if (this.pos + HEADER_BYTES > this.limit && !this.grow(HEADER_BYTES)) return;
     const buf = this.buf;
     const pos = this.pos;
     buf[pos] = PLUS;
@@ -92,7 +100,7 @@ export class ReplyWriter {
 
   /** The reply to a command that is queued for EXEC. */
   queued(): void {
-    if (this.pos + HEADER_BYTES > this.limit) this.grow(HEADER_BYTES);
+    if (this.pos + HEADER_BYTES > this.limit && !this.grow(HEADER_BYTES)) return;
     const { buf, pos } = this;
     for (let i = 0; i < QUEUED.length; i++) buf[pos + i] = QUEUED[i];
     this.pos = pos + QUEUED.length;
@@ -110,7 +118,7 @@ export class ReplyWriter {
 
   /** A whole number, |n| < 2^53. */
   integer(n: number): void {
-    if (this.pos + HEADER_BYTES > this.limit) this.grow(HEADER_BYTES);
+    if (this.pos + HEADER_BYTES > this.limit && !this.grow(HEADER_BYTES)) return;
     const buf = this.buf;
     let pos = this.pos;
     buf[pos] = COLON;
@@ -136,7 +144,7 @@ export class ReplyWriter {
       this.integer(value ? 1 : 0);
       return;
     }
-    this.room(HEADER_BYTES);
+    if (!this.room(HEADER_BYTES)) return;
     this.buf[this.pos] = HASH;
     this.buf[this.pos + 1] = value ? LETTER_T : LETTER_F;
     this.endLine(this.pos + 2);
@@ -161,14 +169,14 @@ export class ReplyWriter {
 
   /** Null. RESP2: the null bulk string. */
   null(): void {
-    if (this.pos + HEADER_BYTES > this.limit) this.grow(HEADER_BYTES);
+    if (this.pos + HEADER_BYTES > this.limit && !this.grow(HEADER_BYTES)) return;
     if (this.resp === 2) this.minusOne(DOLLAR);
     else this.underscore();
   }
 
   /** Null in place of an array. RESP2: the null array. */
   nullArray(): void {
-    this.room(HEADER_BYTES);
+    if (!this.room(HEADER_BYTES)) return;
     if (this.resp === 2) this.minusOne(STAR);
     else this.underscore();
   }
@@ -178,7 +186,7 @@ export class ReplyWriter {
   /** bytes[start, end) as a bulk string. */
   bulk(bytes: Buffer, start: number, end: number): void {
     const length = end - start;
-    if (this.pos + length + HEADER_BYTES > this.limit) this.grow(length + HEADER_BYTES);
+    if (this.pos + length + HEADER_BYTES > this.limit && !this.grow(length + HEADER_BYTES)) return;
     if (length < 10) {
       this.shortBulk(bytes, start, length);
       return;
@@ -197,7 +205,7 @@ export class ReplyWriter {
       this.bulk(bytes, start, end);
       return;
     }
-    if (this.pos + length + HEADER_BYTES > this.limit) this.grow(length + HEADER_BYTES);
+    if (this.pos + length + HEADER_BYTES > this.limit && !this.grow(length + HEADER_BYTES)) return;
     const to = this.view;
     let pos = this.pos;
     if (length < SHORT_BYTES) {
@@ -219,7 +227,7 @@ export class ReplyWriter {
   /** A text as a bulk string, one byte per character (latin1). */
   bulkText(text: string): void {
     const length = text.length;
-    this.room(length + HEADER_BYTES);
+    if (!this.room(length + HEADER_BYTES)) return;
     this.header(DOLLAR, length);
     this.characters(text);
     this.endLine(this.pos);
@@ -233,7 +241,7 @@ export class ReplyWriter {
 
   /** A whole number, |n| < 2^53, as a bulk string. */
   bulkNumber(n: number): void {
-    this.room(2 * HEADER_BYTES);
+    if (!this.room(2 * HEADER_BYTES)) return;
     this.header(DOLLAR, integerBytes(n));
     this.endLine(writeInteger(this.buf, this.pos, n));
   }
@@ -244,7 +252,7 @@ export class ReplyWriter {
       this.bulkText(text);
       return;
     }
-    this.room(text.length + 4 + HEADER_BYTES);
+    if (!this.room(text.length + 4 + HEADER_BYTES)) return;
     this.header(EQUALS, text.length + 4);
     this.characters(format);
     this.buf[this.pos++] = COLON;
@@ -254,7 +262,7 @@ export class ReplyWriter {
 
   /** Copies bytes that already are one or more replies. */
   raw(bytes: Buffer, start: number, end: number): void {
-    this.room(end - start);
+    if (!this.room(end - start)) return;
     this.pos += bytes.copy(this.buf, this.pos, start, end);
   }
 
@@ -319,7 +327,7 @@ export class ReplyWriter {
   ): void {
     let bytes = 0;
     for (let i = 0; i < count; i++) bytes += bulkBytes(ends[i] - starts[i]);
-    this.room(bytes);
+    if (!this.room(bytes)) return;
     const { buf } = this;
     let end = this.pos;
     const newEnd = end + bytes;
@@ -347,6 +355,10 @@ export class ReplyWriter {
 
   /** Drops the bytes written since `mark`, except those that were taken over. */
   rewind(mark: number): void {
+    if (mark <= this.cutAt) {
+      this.cutAt = NOT_CUT;
+      this.limit = this.buf.length;
+    }
     if (mark > this.floor) {
       this.pos = mark;
       return;
@@ -363,20 +375,62 @@ export class ReplyWriter {
     return given;
   }
 
-  /** Makes room for `bytes` more. Callers that write to `buf` themselves need it, too. */
-  room(bytes: number): void {
-    if (this.pos + bytes > this.limit) this.grow(bytes);
+  /** True if bytes were dropped because of `most`. It stays true until a `rewind` to a position before them. */
+  get isCut(): boolean {
+    return this.cutAt !== NOT_CUT;
   }
 
-  private grow(bytes: number): void {
+  /** Cuts the output, as if `bytes` more (at least 1) had not fitted. */
+  cut(bytes: number): void {
+    if (this.cutAt === NOT_CUT) {
+      this.cutAt = this.pos;
+      // A byte of an earlier reply must not make this one look like an error.
+      if (this.pos < this.limit) this.buf[this.pos] = 0;
+      this.limit = 0;
+    }
+    this.pos += bytes;
+  }
+
+  /**
+   * Runs `write` in the middle of another client's reply, and returns a copy of what it has written, or null if that exceeds `maxBytes`.
+   * Afterwards the writer is as it was.
+   */
+  writeAside(maxBytes: number, write: () => void): Buffer | null {
+    const { pos, resp, most, isCut } = this;
+    if (isCut) this.rewind(this.cutAt);
+    const mark = this.pos;
+    this.most = mark + maxBytes;
+    write();
+    const bytes = this.isCut ? null : Buffer.from(this.buf.subarray(mark, this.pos));
+    this.rewind(mark);
+    if (isCut) this.cut(pos - mark);
+    this.resp = resp;
+    this.most = most;
+    return bytes;
+  }
+
+  /** Makes room for `bytes` more. Returns false if the output is cut instead. Callers that write to `buf` themselves need it, too. */
+  room(bytes: number): boolean {
+    return this.pos + bytes <= this.limit || this.grow(bytes);
+  }
+
+  private grow(bytes: number): boolean {
+    // `bytes` is an estimate that includes room for up to two headers.
+    const maxSize = this.most + 2 * HEADER_BYTES;
+    if (this.isCut || this.pos + bytes > maxSize) {
+      this.cut(Math.max(bytes, 1));
+      return false;
+    }
     let size = this.limit * 2;
     while (size < this.pos + bytes) size *= 2;
+    if (size > KEPT_BYTES) size = Math.min(size, Math.max(maxSize, this.limit + KEPT_BYTES));
     const from = this.buf;
     const floor = this.floor;
     const pos = this.pos;
     this.replace(size);
     from.copy(this.buf, floor, floor, pos);
     this.pos = pos;
+    return true;
   }
 
   private replace(size: number): void {
@@ -401,7 +455,7 @@ export class ReplyWriter {
   }
 
   private aggregate(type: number, count: number): void {
-    this.room(HEADER_BYTES);
+    if (!this.room(HEADER_BYTES)) return;
     this.header(type, count);
   }
 
@@ -423,7 +477,7 @@ export class ReplyWriter {
   }
 
   private headerBefore(mark: number, type: number, count: number): void {
-    this.room(HEADER_BYTES);
+    if (!this.room(HEADER_BYTES)) return;
     const bytes = 3 + integerBytes(count);
     const end = this.pos + bytes;
     this.buf.copyWithin(mark + bytes, mark, this.pos);
@@ -454,7 +508,7 @@ export class ReplyWriter {
   private line(type: number, text: string): void {
     let length = text.length;
     while (length > 0 && lineByte(text.charCodeAt(length - 1)) !== text.charCodeAt(length - 1)) length--;
-    this.room(length + HEADER_BYTES);
+    if (!this.room(length + HEADER_BYTES)) return;
     const buf = this.buf;
     let pos = this.pos;
     buf[pos++] = type;

@@ -7,6 +7,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 /** Files reserved for the server. */
 const RESERVED = 32;
 const RESERVED_PER_SHARD = 2;
+const MAX_CLIENT_RECORDS = 1 << 20;
 
 /** Files that this process may have open; Infinity if unknown. */
 export function openFileLimit(): number {
@@ -18,10 +19,15 @@ export function openFileLimit(): number {
   }
 }
 
-/** Maximum number of simultaneous connections; Infinity if unknown. `clients`: their number now. */
+/** The number of client records that a server needs, whatever `maxclients` is set to later. */
+export function clientCapacity(): number {
+  return Math.min(openFileLimit(), MAX_CLIENT_RECORDS);
+}
+
+/** Maximum number of simultaneous connections. `clients`: their number now. */
 export function mostClients(clients: number, shards: number): number {
   const limit = openFileLimit();
-  if (limit === Number.POSITIVE_INFINITY) return limit;
+  if (limit === Number.POSITIVE_INFINITY) return MAX_CLIENT_RECORDS - RESERVED;
   const own = readdirSync('/proc/self/fd').length - clients;
-  return Math.max(limit - own - RESERVED - RESERVED_PER_SHARD * shards, 0);
+  return Math.max(Math.min(limit - own, MAX_CLIENT_RECORDS) - RESERVED - RESERVED_PER_SHARD * shards, 0);
 }

@@ -281,3 +281,12 @@ test('a follower checks the patterns of SORT, and the rights again at EXEC, as a
 test('a step with a huge argument gets an error', async () => {
   expect(await client.call(STEP, Buffer.alloc(MAX_TEXT_BYTES + 1))).toEqual(errorLike(/^ERR argument is too long/));
 });
+
+test.each(['leader', 'follower'])('a reply beyond the output limit of the %s closes the client', async (role) => {
+  const limited = role === 'leader' ? leader : follower;
+  await client.must('SET', 'long', 'v'.repeat(1 << 20));
+  await ask(limited, 'CONFIG', 'SET', 'client-output-buffer-limit', 'normal 4mb 0 0');
+  const outcome = await client.call('MGET', ...new Array(20).fill('long')).catch(() => 'closed');
+  await ask(limited, 'CONFIG', 'SET', 'client-output-buffer-limit', 'normal 0 0 0');
+  expect(outcome).toBe('closed');
+});

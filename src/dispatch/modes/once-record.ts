@@ -100,8 +100,9 @@ export class OnceRecord {
   store(reply: ReplyWriter, start: number, mayKeep: boolean, mostGrowth: number): number {
     const { ctx, ks, db, key } = this;
     const bytes = reply.pos - start + ctx.large.pinnedBytes;
-    const isKept = mayKeep && bytes <= Math.min(MOST_REPLY_BYTES, this.oldBytes + mostGrowth) && this.hasRoom(bytes);
-    if (isKept && ctx.large.active) ctx.large.finish(reply);
+    const fits = mayKeep && bytes <= Math.min(MOST_REPLY_BYTES, this.oldBytes + mostGrowth) && this.hasRoom(bytes);
+    if (fits && ctx.large.active) ctx.large.finish(reply);
+    const isKept = fits && !reply.isCut;
     const head = Buffer.from(`${this.number} ${this.digest} ${reply.resp} `);
     const value = Buffer.concat([head, isKept ? reply.buf.subarray(start, reply.pos) : REPLY_NOT_KEPT]);
     const deadline = ctx.nowMs + this.session.server.settings.number('session-timeout') * 1000;

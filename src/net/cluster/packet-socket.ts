@@ -5,6 +5,10 @@ import { PREFIX_BYTES, packetLength, SENDER_END, senderOf } from '../../cluster/
 /** Limits the packets of an unknown node, and the answers that it has not read. Heartbeats are shorter. */
 export const STRANGER_BYTES = 1 << 20;
 
+/** A packet that arrives in tiny pieces must not cost an object for each, so they are joined when their average falls below this. */
+const MIN_AVERAGE_CHUNK_BYTES = 4096;
+const FREE_CHUNKS = 64;
+
 interface PacketTaker {
   onPacket(bytes: Buffer): void;
   onEnd(reason: string): void;
@@ -47,7 +51,10 @@ export class PacketSocket {
   /** Memory grows with the bytes that have come, not with the length that a packet claims. */
   private receive(chunk: Buffer): void {
     this.chunks.push(chunk);
-    if ((this.chunkBytes += chunk.length) < this.neededBytes) return;
+    this.chunkBytes += chunk.length;
+    if (this.chunks.length > FREE_CHUNKS + this.chunkBytes / MIN_AVERAGE_CHUNK_BYTES)
+      this.chunks = [Buffer.concat(this.chunks)];
+    if (this.chunkBytes < this.neededBytes) return;
     let rest = this.chunks.length === 1 ? chunk : Buffer.concat(this.chunks);
     while (!this.socket.destroyed) {
       this.neededBytes = this.bytesToAwait(rest);

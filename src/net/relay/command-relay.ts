@@ -202,7 +202,7 @@ export class CommandRelay implements Relay {
     const outcome = dispatcher.dispatchCommand(session, command, args);
     this.isSubscribing = false;
     const client = this.clients.get(session);
-    if (outcome !== ANSWERED || client?.subscriptions?.isConfirmed(false) !== false) return outcome;
+    if (outcome !== ANSWERED || reply.isCut || client?.subscriptions?.isConfirmed(false) !== false) return outcome;
     const bytes = Buffer.from(reply.buf.subarray(start, reply.pos));
     reply.rewind(start);
     return client.holdUntilSubscribed(bytes);

@@ -149,7 +149,7 @@ export class LeaderRequests implements LinkEvents {
     if (leader === null || nowMs < this.retryMs) return this.retryLater();
     this.lastTried = leader.id;
     this.retryMs = nowMs + RETRY_MS;
-    this.link = new MemberLink(worker, leader, stateOf(session), this);
+    this.link = new MemberLink(worker, leader, session, stateOf(session), this);
   }
 
   // ---- LinkEvents

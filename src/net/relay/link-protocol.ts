@@ -63,6 +63,11 @@ export function notLeaderError(nonce: string): string {
   return `NOTLEADER ${nonce}`;
 }
 
+/** The last words on a link whose reply has exceeded the output limit. Sending the command again would have the same result. */
+export function outputLimitError(nonce: string): string {
+  return `OUTPUTLIMIT ${nonce}`;
+}
+
 /** Words have one character per byte. */
 export function frameOf(words: readonly string[]): Buffer {
   return Buffer.from(`*${words.length}\r\n${words.map((word) => `$${word.length}\r\n${word}\r\n`).join('')}`, 'latin1');

@@ -1,12 +1,13 @@
 /** A connection to the client port of another member, for one client of this node. */
 import net from 'node:net';
+import type { Session } from '../../command-api/session.ts';
 import type { Timer } from '../../env/host.ts';
 import type { Member } from '../../raft/core/raft-types.ts';
 import { tlsLibrary } from '../tls-library.ts';
 import { readClientMaterial } from '../tls-material.ts';
 import { UnparsedInput } from '../unparsed-input.ts';
 import type { WorkerThread } from '../worker-thread.ts';
-import { type ClientState, frameOf, notLeaderError, proofOf, STEP } from './link-protocol.ts';
+import { type ClientState, frameOf, notLeaderError, outputLimitError, proofOf, STEP } from './link-protocol.ts';
 import { ReplyScanner } from './reply-scanner.ts';
 
 const HANDSHAKE_MS = 5000;
@@ -46,8 +47,10 @@ export class MemberLink {
   private socket: net.Socket | null = null;
   private nonce = '';
   private state: string;
+  private readonly client: Session;
 
-  constructor(worker: WorkerThread, member: Member, state: ClientState, events: LinkEvents) {
+  constructor(worker: WorkerThread, member: Member, client: Session, state: ClientState, events: LinkEvents) {
+    this.client = client;
     this.worker = worker;
     this.member = member;
     this.events = events;
@@ -115,6 +118,7 @@ export class MemberLink {
 
   private onBytes(bytes: number): boolean {
     const { input, scanner } = this;
+    if (this.isReady && scanner.knownBytes > (this.client.peer?.outputRoom ?? 0)) return this.closeClient();
     if (input.buf !== null) input.append(readBuffer, 0, bytes, scanner.knownBytes);
     const buf = input.buf ?? readBuffer;
     const end = input.buf === null ? bytes : input.end;
@@ -136,6 +140,7 @@ export class MemberLink {
   private onReply(buf: Buffer, start: number, end: number): void {
     const error = buf[start] === MINUS ? buf.toString('latin1', start + 1, end - 2) : null;
     if (error !== null && error === notLeaderError(this.nonce)) this.end({ ranNothing: true, refusal: null });
+    else if (error !== null && error === outputLimitError(this.nonce)) this.closeClient();
     else if (this.isReady || buf[start] === PUSH) this.events.reply(buf, start, end);
     // a member that starts does not know its id yet
     else if (error !== null) this.end({ ranNothing: true, refusal: error.startsWith('NOTMEMBER') ? null : error });
@@ -147,6 +152,13 @@ export class MemberLink {
       this.timer.close();
       this.events.ready();
     }
+  }
+
+  /** A reply exceeds the client's output limit, here or at the member. */
+  private closeClient(): false {
+    this.close();
+    this.client.peer?.closeOverOutput();
+    return false;
   }
 
   private end(end: LinkEnd): void {

@@ -74,7 +74,7 @@ export class SubscriptionLinks {
       if (mirror.link !== null || this.worker.server.steadyMs() < mirror.retryMs) continue;
       if (mirror.hasGap && !isReachable(raft, member.id)) continue;
       const state = { ...stateOf(this.session), resp: 3 as const, tracking: null };
-      mirror.link = new MemberLink(this.worker, member, state, this.eventsOf(member, mirror));
+      mirror.link = new MemberLink(this.worker, member, this.session, state, this.eventsOf(member, mirror));
     }
   }
 

@@ -152,6 +152,8 @@ export class RigClient {
       flushPushes() {},
       stream: () => true,
       unsentBytes: 0,
+      outputRoom: Number.POSITIVE_INFINITY,
+      closeOverOutput() {},
       endAfterOutput() {},
       passOn() {},
       onOutputSent() {},

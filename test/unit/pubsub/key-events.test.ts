@@ -22,6 +22,8 @@ function listening(letters: string) {
     complete() {},
     stream: () => true,
     unsentBytes: 0,
+    outputRoom: Number.POSITIVE_INFINITY,
+    closeOverOutput() {},
     endAfterOutput() {},
     passOn() {},
     onOutputSent() {},

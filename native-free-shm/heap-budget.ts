@@ -1,0 +1,68 @@
+/**
+ * Shares of a thread's JavaScript heap for what clients can make grow. A full heap ends the process, so such state is reserved here before
+ * it is allocated. The shares follow the heap limit (--max-old-space-size).
+ */
+import { getHeapStatistics } from 'node:v8';
+
+const MIB = 2 ** 20;
+/** V8 reports a limit that includes the young generation, which has up to this size and cannot hold lasting objects. */
+const YOUNG_GENERATION_BYTES = 192 * MIB;
+/** A larger heap gives no larger shares, because a Map holds at most 2^24 entries. */
+const MAX_HEAP_BYTES = 8192 * MIB;
+
+function oldGenerationBytes(): number {
+  const limit = getHeapStatistics().heap_size_limit;
+  return Math.min(Math.max(limit - YOUNG_GENERATION_BYTES, limit / 4), MAX_HEAP_BYTES);
+}
+
+const heapBytes = oldGenerationBytes();
+
+/** Bytes for each purpose. The rest of the heap is for the server itself and for scripts. */
+export const HEAP_SHARE = {
+  /** Subscriptions, tracked prefixes, watched keys and queued commands. */
+  clientState: heapBytes / 4,
+  trackedKeys: heapBytes / 8,
+  /** What one command or one HTTP body needs while it runs. */
+  request: heapBytes / 4,
+  httpRequests: heapBytes / 32,
+  users: heapBytes / 16,
+} as const;
+
+/** Accounts up to this size may use the last quarter of a budget, so a few greedy clients cannot lock out the others. */
+const SMALL_ACCOUNT_BYTES = 64 * 1024;
+
+/** A share that the clients of one thread use together. */
+export class HeapBudget {
+  readonly maxBytes: number;
+  usedBytes = 0;
+
+  constructor(maxBytes: number) {
+    this.maxBytes = maxBytes;
+  }
+}
+
+/** What one client has reserved of a budget. It can get at most half. */
+export class HeapAccount {
+  bytes = 0;
+  private readonly budget: HeapBudget;
+
+  constructor(budget: HeapBudget) {
+    this.budget = budget;
+  }
+
+  /** Returns false, and reserves nothing, if the client or all clients together would have too much. */
+  reserve(bytes: number): boolean {
+    const { budget } = this;
+    const own = this.bytes + bytes;
+    const maxUsedBytes = own <= SMALL_ACCOUNT_BYTES ? budget.maxBytes : budget.maxBytes * 0.75;
+    if (own > budget.maxBytes / 2 || budget.usedBytes + bytes > maxUsedBytes) return false;
+    this.bytes = own;
+    budget.usedBytes += bytes;
+    return true;
+  }
+
+  release(bytes: number): void {
+    this.bytes -= bytes;
+    this.budget.usedBytes -= bytes;
+  }
+}
