@@ -16,6 +16,9 @@ import type { CommandContext } from './command-context.ts';
 const FIRST_BYTES = 4096;
 /** A larger buffer is replaced after the operation. */
 const KEPT_BYTES = 1 << 20;
+const KEPT_KEYS = 1 << 16;
+/** A longer key is stored once if it changes several times in a row. */
+const MIN_SHARED_BYTES = 64;
 
 export class ModifiedKeys {
   count = 0;
@@ -30,10 +33,11 @@ export class ModifiedKeys {
   private used = 0;
 
   add(ks: Keyspace, db: number, buf: Buffer, start: number, end: number, event: KeyEvent | null): void {
-    const at = this.used;
+    const isRepeat = end - start >= MIN_SHARED_BYTES && this.isLastKey(buf, start, end);
+    const at = isRepeat ? this.starts[this.count - 1] : this.used;
     const until = at + end - start;
     if (until > this.bytes.length) this.grow(until);
-    buf.copy(this.bytes, at, start, end);
+    if (!isRepeat) buf.copy(this.bytes, at, start, end);
     const i = this.count++;
     this.spaces[i] = ks;
     this.dbs[i] = db;
@@ -42,7 +46,19 @@ export class ModifiedKeys {
     this.events[i] = event;
   }
 
+  private isLastKey(buf: Buffer, start: number, end: number): boolean {
+    const last = this.count - 1;
+    return last >= 0 && this.bytes.compare(buf, start, end, this.starts[last], this.ends[last]) === 0;
+  }
+
+  /** True if key `i` shares its bytes with the key before it. */
+  repeatsKey(i: number): boolean {
+    return i > 0 && this.starts[i] < this.ends[i - 1];
+  }
+
   clear(): void {
+    if (this.count > KEPT_KEYS)
+      for (const list of [this.spaces, this.dbs, this.starts, this.ends, this.events]) list.length = 0;
     this.count = 0;
     this.used = 0;
     if (this.bytes.length > KEPT_BYTES) this.bytes = Buffer.alloc(FIRST_BYTES);

@@ -4,6 +4,7 @@
  */
 
 import type { DeferredCleanup } from '../../native-free-shm/deferred-cleanup.ts';
+import { HEAP_SHARE, HeapAccount, HeapBudget } from '../../native-free-shm/heap-budget.ts';
 import type { Latch } from '../../native-free-shm/latch.ts';
 import type { SnapshotMemoryGauge } from '../../native-free-shm/snapshot-memory-gauge.ts';
 import type { AclLog } from '../acl/acl-log.ts';
@@ -126,6 +127,9 @@ export const BAD_ONCE = -1;
 /** The command ASKING applies to no request, to the running one, or to the next one. */
 export const ASKING = { no: 0, now: 1, next: 2 } as const;
 
+/** All servers on a thread share its heap, so they share this budget. */
+const clientState = new HeapBudget(HEAP_SHARE.clientState);
+
 export class Session implements Listener {
   readonly server: ServerContext;
   readonly id: number;
@@ -203,11 +207,15 @@ export class Session implements Listener {
   /** Watched keys, and the ticket under which they are registered (src/dispatch/watches.ts). */
   watched: WatchedKey[] = [];
   watchTicket = 0;
+  /** What the watched keys have reserved of `heap`. */
+  watchedBytes = 0;
   /** CLIENT ONCE: the session and the number of the next request. 0: it has none. */
   onceName = '';
   onceNumber = 0;
   /** CLIENT SNAPSHOT: what it reads. Null: the present. */
   past: Past | null = null;
+  /** The heap memory of its subscriptions, prefixes, watched keys and queued commands. */
+  readonly heap = new HeapAccount(clientState);
   readonly traffic = new ClientTraffic();
 
   constructor(server: ServerContext, id: number) {
@@ -298,6 +306,7 @@ export class Session implements Listener {
     const { multi } = this;
     if (multi === null) return;
     this.multi = null;
+    this.heap.release(multi.reservedBytes);
     // EXEC still reads the queue if one of its commands ends the client (CLIENT KILL), so it must not be reused
     if (!this.isExecuting) endTransaction(multi);
     this.server.clients.setQueued(this.record, -1, 0);

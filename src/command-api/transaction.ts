@@ -18,6 +18,8 @@ import { FLAG } from './spec.ts';
 const SUMMED_FLAGS = FLAG.write | FLAG.denyoom | FLAG.may_replicate;
 /** Redis's count for a queued command besides its arguments. */
 const QUEUED_BYTES = 64;
+/** The heap memory of a queued command: its places in the lists of commands and of changes, while these grow. */
+export const QUEUED_HEAP_BYTES = 40;
 const MAX_SHARDS = 256;
 const FIRST_CHUNK_BYTES = 4096;
 const MOST_CHUNK_BYTES = 1 << 20;
@@ -50,6 +52,8 @@ export class Transaction {
   rejected: Map<number, string> | null = null;
   /** Memory of the queued commands. */
   bytes = 0;
+  /** What it has reserved of its session's heap account. */
+  reservedBytes = 0;
   private readonly chunks: Buffer[] = [Buffer.allocUnsafeSlow(FIRST_CHUNK_BYTES)];
   /** Used bytes of the last chunk. */
   private used = 0;
@@ -156,7 +160,7 @@ export class Transaction {
     this.shards.fill(0);
     this.chunks.length = 1;
     if (this.words.length > KEPT_WORDS) this.words = new Int32Array(FIRST_WORDS);
-    this.used = this.wordsUsed = this.bytes = this.flagBits = 0;
+    this.used = this.wordsUsed = this.bytes = this.reservedBytes = this.flagBits = 0;
     this.aborted = this.runsScripts = false;
     this.lackedFlags = 0;
     this.rejected = null;

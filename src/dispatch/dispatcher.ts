@@ -18,7 +18,7 @@ import { ERR } from '../command-api/errors.ts';
 import { REPLY_MODE } from '../command-api/reply-mode.ts';
 import { ASKING, type ServerContext, type Session } from '../command-api/session.ts';
 import { FLAG } from '../command-api/spec.ts';
-import type { Transaction } from '../command-api/transaction.ts';
+import { QUEUED_HEAP_BYTES, type Transaction } from '../command-api/transaction.ts';
 import { decodeForward, decodeServed, encodeServed, MESSAGE } from '../messages/ring-messages.ts';
 import type { PushHub } from '../pubsub/push-hub.ts';
 import type { Args } from '../resp/args.ts';
@@ -32,6 +32,7 @@ import type { Evictor } from './evictor.ts';
 import { DONE, type Executor, GATE } from './executor.ts';
 import { ForwardedCommands } from './forwarded-commands.ts';
 import {
+  FEW_ARGUMENTS,
   type GateFacts,
   isPaused,
   refuseByFlags,
@@ -67,6 +68,7 @@ const NOT_QUEUED = 2;
 
 const NOT_LEADER = 'CLUSTERDOWN This node does not lead the region';
 const CHANGES = COUNTER.changes;
+const QUEUE_FULL = 'OOM there is no room for another queued command';
 const COMMANDS_PROCESSED = COUNTER.commandsProcessed;
 const SINGLE_SHARD_COMMANDS = COUNTER.singleShardCommands;
 const OWNER_COMMANDS = COUNTER.ownerCommands;
@@ -233,6 +235,7 @@ export class Dispatcher {
       !session.authenticated ||
       !session.user.isUnrestricted ||
       session.multi !== null ||
+      args.count > FEW_ARGUMENTS ||
       !command.arityFits(args.count)
     ) {
       const refusal = refuseByForm(session, command, args);
@@ -447,6 +450,8 @@ export class Dispatcher {
     flags: number,
     start: number,
   ): number {
+    if (!session.heap.reserve(QUEUED_HEAP_BYTES)) return this.replies.refuse(session, command, QUEUE_FULL, start);
+    multi.reservedBytes += QUEUED_HEAP_BYTES;
     session.lastCommand = command.id;
     this.transactions.queue(session, multi, command, args, flags);
     if (session.replyMode !== REPLY_MODE.on) this.replies.applyReplyMode(session, start);

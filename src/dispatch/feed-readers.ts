@@ -12,8 +12,9 @@ export class FeedReaders implements FeedClients {
   private readonly blocked: BlockedClients;
   private readonly batch: BatchEffects;
   private readonly worker: number;
-  /** Clients that have disconnected stay until the next `continue`. */
+  /** Clients that have disconnected stay until the next `continue`, or until the map has grown to `purgeAt`. */
   private readonly waiting = new Map<BlockedCommand, FeedRead>();
+  private purgeAt = 1;
 
   constructor(blocked: BlockedClients, batch: BatchEffects, worker: number) {
     this.blocked = blocked;
@@ -33,6 +34,9 @@ export class FeedReaders implements FeedClients {
     this.blocked.blockUntil(session, args, timeoutMs, (to) => this.answerLate(blocked, read, to), null, reply);
     const blocked = session.blocked!;
     this.waiting.set(blocked, read);
+    if (this.waiting.size < this.purgeAt) return;
+    for (const other of this.waiting.keys()) if (other.session.blocked !== other) this.forget(other);
+    this.purgeAt = 2 * this.waiting.size;
   }
 
   /** The stream may have grown, or its history may have ended. */

@@ -3,6 +3,7 @@
  * repeat none of them. A waiting command passes the checks of the state again.
  */
 
+import { HEAP_SHARE } from '../../native-free-shm/heap-budget.ts';
 import { arityError, type Command, unknownCommandError, unknownSubcommandError } from '../command-api/command.ts';
 import { busyError, ERR } from '../command-api/errors.ts';
 import { isHttpRequest, turnAway } from '../command-api/http-request.ts';
@@ -31,6 +32,10 @@ const READ_ONLY = "READONLY You can't write against a read only replica.";
 const FEW_REPLICAS = 'NOREPLICAS Not enough good replicas to write.';
 const STALE = "MASTERDOWN Link with MASTER is down and replica-serve-stale-data is set to 'no'.";
 const SHUTTING_DOWN = 'ERR Skein is shutting down';
+const TOO_BIG_FOR_HEAP = 'OOM the arguments of this command need more memory than the heap limit allows';
+/** So few arguments cannot fill the heap, because Node.js keeps strings of more than a megabyte outside it. */
+export const FEW_ARGUMENTS = 16;
+const ARGUMENT_HEAP_BYTES = 256;
 const DISK_BITS = STATE.diskBroken | STATE.saveFailed;
 
 /** What the gate needs to know of the process. */
@@ -59,10 +64,17 @@ export function refuseByForm(session: Session, command: Command | null, args: Ar
     const refusal = protectedRefusal(session, command);
     if (refusal !== null) return refusal;
   }
+  if (args.count > FEW_ARGUMENTS && exceedsHeap(command, args)) return TOO_BIG_FOR_HEAP;
   if (session.multi !== null && (command.flagBits & FLAG.no_multi) !== 0) return NOT_IN_MULTI;
   // after `CONFIG SET requirepass ""` no client needs to authenticate, also those that connected before
   if (!session.authenticated && (command.flagBits & FLAG.no_auth) === 0 && !session.server.users.isOpen) return NOAUTH;
   return session.user.isUnrestricted ? null : refuseByRights(session, command, args);
+}
+
+/** Commands about the connection or the server make strings of their arguments. Data commands do not, and scripts count their own memory. */
+function exceedsHeap(command: Command, args: Args): boolean {
+  if (command.session === null || command.isScript) return false;
+  return args.ends[args.count - 1] - args.starts[0] + args.count * ARGUMENT_HEAP_BYTES > HEAP_SHARE.request;
 }
 
 /** With RESP2, a client with subscriptions can run few commands, because replies would look like messages. */

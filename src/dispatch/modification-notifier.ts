@@ -7,6 +7,7 @@ import type { CommandContext } from '../command-api/command-context.ts';
 import type { ChangeListeners } from '../command-api/modified-keys.ts';
 import { type KeyEvent, LIFE_EVENT } from '../keyspace/key-events.ts';
 import type { Keyspace } from '../keyspace/keyspace.ts';
+import { changesValue } from '../pubsub/change-pushes.ts';
 import type { PushHub } from '../pubsub/push-hub.ts';
 import type { InterestTable } from '../shard/interest-table.ts';
 import { INTEREST, NOTIFY, SHARD } from '../shard/shared-memory.ts';
@@ -53,20 +54,37 @@ export class ModificationNotifier implements ChangeListeners {
 
   touched(ctx: CommandContext): void {
     const { modified } = ctx;
+    let hash = 0;
+    let invalidatedBy = Number.NaN;
     for (let i = 0; i < modified.count; i++) {
       const ks = modified.spaces[i];
       const event = modified.events[i];
       if (event === FLUSHED) continue;
       const start = modified.starts[i];
       const end = modified.ends[i];
-      const hash = ks.hasher.hash(modified.bytes, start, end);
+      // A script may change one key very often.
+      if (!modified.repeatsKey(i)) {
+        hash = ks.hasher.hash(modified.bytes, start, end);
+        invalidatedBy = Number.NaN;
+      }
       if (this.watchesIn(ctx, ks.shard))
         this.tables[ks.shard].touched(modified.dbs[i], hash, modified.bytes, start, end);
       if (waitersIn(ctx, ks.shard)) this.readyKeys.changed(ks.shard, modified.dbs[i], hash, modified.bytes, start, end);
       if ((ctx.listening & NOTIFY.localWrites) !== 0 && !ctx.obeysMaster)
         this.localDeadlines.note(ks, modified.dbs[i], hash, modified.bytes, start, end);
       const by = event === LIFE_EVENT.expired || event === LIFE_EVENT.evicted ? -1 : this.pushes.reads.client;
-      this.pushes.changes.changed(ks.shard, modified.dbs[i], event, hash, modified.bytes, start, end, by);
+      this.pushes.changes.changed(
+        ks.shard,
+        modified.dbs[i],
+        event,
+        hash,
+        modified.bytes,
+        start,
+        end,
+        by,
+        by === invalidatedBy,
+      );
+      if (changesValue(event)) invalidatedBy = by;
     }
     if (this.flushed) {
       this.flushed = false;

@@ -13,6 +13,8 @@ import type { InterestTable } from '../shard/interest-table.ts';
 
 /** Most watches that EXEC removes under its latches. */
 const MOST_LATCHED = 64;
+/** The memory of a watch besides its key. Most of it is in the interest table, which one client must not fill either. */
+const WATCH_BYTES = 192;
 
 export class Watches implements WatchedKeys {
   readonly tables: readonly InterestTable[];
@@ -36,6 +38,8 @@ export class Watches implements WatchedKeys {
   add(ctx: CommandContext, session: Session, arg: number): boolean {
     const { clients } = this;
     const { args, db } = ctx;
+    const bytes = WATCH_BYTES + args.length(arg);
+    if (!session.heap.reserve(bytes)) return false;
     if (session.watched.length === 0) session.watchTicket = clients.newWatchTicket(session.record);
     const shard = ctx.shardOfArg[arg];
     const place = clients.watchPlace(session.record);
@@ -49,6 +53,8 @@ export class Watches implements WatchedKeys {
       session.watchTicket,
       ctx.nowMs,
     );
+    if (watch > 0) session.watchedBytes += bytes;
+    else session.heap.release(bytes);
     if (watch === 0) return false;
     if (watch > 0) session.watched.push({ shard, watch });
     clients.setWatched(session.record, session.watched.length);
@@ -86,6 +92,8 @@ export class Watches implements WatchedKeys {
   private forget(session: Session): void {
     if (session.watched.length === 0) return;
     session.watched = [];
+    session.heap.release(session.watchedBytes);
+    session.watchedBytes = 0;
     this.clients.newWatchTicket(session.record);
     this.clients.setWatched(session.record, 0);
   }

@@ -6,6 +6,7 @@ import { type HttpClient, TOO_MANY_CLIENTS } from './http-client.ts';
 import { type ReplyValue, readReplies } from './reply-values.ts';
 
 const JSON_TYPE = 'application/json';
+const NO_BYTES = Buffer.alloc(0);
 /** The objects of a request and its response take about this much of the heap, and so does each name and value of a header. */
 const REQUEST_HEAP_BYTES = 2048;
 const HEADER_HEAP_BYTES = 64;
@@ -112,12 +113,16 @@ export class HttpExchange {
   readBody(take: (body: Buffer) => void): void {
     const { request } = this;
     const most = this.client.server.settings.number('http-max-body');
-    const chunks: Buffer[] = [];
+    let body: Buffer = NO_BYTES;
     let bytes = 0;
+    // One buffer collects the body, because a client may send millions of tiny chunks.
     const add = (chunk: Buffer): void => {
-      bytes += chunk.length;
-      chunks.push(chunk);
-      if (bytes > most) refuse();
+      const total = bytes + chunk.length;
+      if (total > most) return refuse();
+      if (bytes === 0) body = chunk;
+      else if (total > body.length) body = Buffer.concat([body.subarray(0, bytes), chunk], Math.min(2 * total, most));
+      else chunk.copy(body, bytes);
+      bytes = total;
     };
     const refuse = (): void => {
       request.off('data', add);
@@ -125,7 +130,7 @@ export class HttpExchange {
       this.response.shouldKeepAlive = false;
       this.fail(413, `ERR the body is longer than ${most} bytes (http-max-body)`);
     };
-    const end = (): void => this.attempt(() => take(chunks.length === 1 ? chunks[0] : Buffer.concat(chunks)));
+    const end = (): void => this.attempt(() => take(body.subarray(0, bytes)));
     if (Number(request.headers['content-length']) > most) return refuse();
     request.on('data', add);
     request.on('end', end);

@@ -11,6 +11,7 @@ import type { CommandArgument, CommandWords } from './command-frames.ts';
 import { checkWords, findRefused, parseJson, readBatch } from './command-words.ts';
 import type { HttpExchange } from './http-exchange.ts';
 import { JsonReplies } from './json-replies.ts';
+import { jsonFitsHeap } from './json-size.ts';
 import { RawAnswer } from './raw-answer.ts';
 import { RestAnswer } from './rest-answer.ts';
 import { TransactionAnswer } from './transaction-answer.ts';
@@ -34,9 +35,16 @@ function queryWords(query: string): string[] {
   return words;
 }
 
-export function runFromBody(exchange: HttpExchange): void {
+/** Reads and parses the body. Answers itself if it is too big. */
+function readJson(exchange: HttpExchange, take: (value: unknown) => void): void {
   exchange.readBody((body) => {
-    const words = parseJson(body);
+    if (jsonFitsHeap(body)) take(parseJson(body));
+    else exchange.fail(413, 'OOM the body needs more memory than the heap limit allows');
+  });
+}
+
+export function runFromBody(exchange: HttpExchange): void {
+  readJson(exchange, (words) => {
     const problem = checkWords(words);
     if (problem === null) runOne(exchange, words as CommandWords);
     else exchange.fail(400, problem);
@@ -65,8 +73,8 @@ function run(exchange: HttpExchange, commands: readonly CommandWords[], isSingle
 
 /** The commands in the body. They run in a session that is as new, and leave nothing in it. */
 function withBatch(exchange: HttpExchange, run: (commands: CommandWords[]) => void): void {
-  exchange.readBody((body) => {
-    const commands = readBatch(parseJson(body), exchange.client.server.commands);
+  readJson(exchange, (value) => {
+    const commands = readBatch(value, exchange.client.server.commands);
     if (typeof commands === 'string') exchange.fail(400, commands);
     else run(commands);
   });

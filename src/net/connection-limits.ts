@@ -1,4 +1,5 @@
 /** The settings that limit connections, as plain numbers for hot code. Read again when settings change. */
+import { HEAP_SHARE } from '../../native-free-shm/heap-budget.ts';
 import { OUTPUT_LIMIT_NUMBERS } from '../admin/settings-codec-lists.ts';
 import type { SettingsStore } from '../admin/settings-store.ts';
 import { INDEX } from '../admin/settings-table.ts';
@@ -31,6 +32,8 @@ export const OUTPUT_CLASS = { normal: 0, replica: 1, pubsub: 2 } as const;
 /** These limits apply until a client has logged in. The input has room for the longest frame and one read. */
 export const MAX_ANONYMOUS_INPUT_BYTES = 1 << 20;
 export const MAX_ANONYMOUS_OUTPUT_BYTES = 64 * 1024;
+/** Some data commands need a few words of the heap for each argument. */
+export const MAX_CLIENT_ARGUMENTS = Math.floor(HEAP_SHARE.request / 64);
 const MIN_REPLY_LIMIT = 2 ** 30;
 
 export function newConnectionLimits(): ConnectionLimits {

@@ -38,7 +38,7 @@ import type { ReplyWriter } from '../resp/reply-writer.ts';
 import { NEED_MORE, PROTOCOL_ERROR, RequestReader } from '../resp/request-reader.ts';
 import type { ClientMemory } from './client-memory.ts';
 import { noteReply, noteRequest } from './command-sizes.ts';
-import { type ConnectionLimits, MAX_ANONYMOUS_INPUT_BYTES } from './connection-limits.ts';
+import { type ConnectionLimits, MAX_ANONYMOUS_INPUT_BYTES, MAX_CLIENT_ARGUMENTS } from './connection-limits.ts';
 import { ConnectionOutput, type OutputOwner } from './connection-output.ts';
 import type { InputBuffers } from './input-buffers.ts';
 import { LocalSocket } from './local-socket.ts';
@@ -87,7 +87,7 @@ export class Connection implements Peer, OutputOwner {
   readonly session: Session;
   private readonly socket: Socket | LocalSocket;
   private readonly thread: ConnectionThread;
-  private readonly reader = new RequestReader();
+  private readonly reader = new RequestReader(MAX_CLIENT_ARGUMENTS);
   private readonly input: UnparsedInput;
   readonly output: ConnectionOutput;
   /** The connection closes when its output has left. */

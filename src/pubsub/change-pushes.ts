@@ -2,30 +2,38 @@
  * Turns changes of keys into keyspace events and invalidations. Runs under the latches of the operation, after its effects are in the
  * journal. Each record names the shard, so it reaches clients only when the change is durable (rule "durable before visible").
  *
- * Invariant: without listeners nothing is appended.
+ * Invariant: a record that no client wants is not appended.
  */
 import { EVENT_CLASS, type KeyEvent } from '../keyspace/key-events.ts';
 import { ALL_SHARDS, EVENT, type EventLog, WANT } from './event-log.ts';
 import { appendKeyEvent } from './key-event-records.ts';
+import type { SubscriptionRegistry } from './subscription-registry.ts';
 import type { TrackingTable } from './tracking-table.ts';
 
 /** Events that are no change of a value. */
 const NO_CHANGE = EVENT_CLASS.miss | EVENT_CLASS.newKey;
 
+/** True if the event invalidates cached copies of its key. */
+export function changesValue(event: KeyEvent | null): boolean {
+  return event === null || (event.classBit & NO_CHANGE) === 0;
+}
+
 export class ChangePushes {
+  private readonly registry: SubscriptionRegistry;
   private readonly log: EventLog;
   private readonly table: TrackingTable;
   /** The setting notify-keyspace-events, by eventBitsOf(). The worker updates it. */
   eventBits = 0;
 
-  constructor(log: EventLog, table: TrackingTable) {
+  constructor(log: EventLog, table: TrackingTable, registry: SubscriptionRegistry) {
+    this.registry = registry;
     this.log = log;
     this.table = table;
   }
 
   /**
    * An event for the key bytes[start, end). `hash`: of the key. `by`: record of the client that caused it, or -1. `event` null: the value
-   * changed, but there is no keyspace event for that.
+   * changed, but there is no keyspace event for that. `isInvalidated`: the operation has just invalidated this key.
    */
   changed(
     shard: number,
@@ -36,15 +44,17 @@ export class ChangePushes {
     start: number,
     end: number,
     by: number,
+    isInvalidated = false,
   ): void {
-    const { log } = this;
-    if (event === null || (event.classBit & NO_CHANGE) === 0) {
+    const { log, registry } = this;
+    if (!isInvalidated && changesValue(event)) {
       // even if the clients that track the key have disconnected, it must leave the table
       const isTracked = this.table.take(shard, hash);
-      if (isTracked || log.wanted(WANT.prefixes)) log.append(EVENT.invalidate, shard, hash, by, bytes, start, end);
+      const isAppended = log.wanted(WANT.prefixes) && registry.publishChange(log, shard, hash, by, bytes, start, end);
+      if (isTracked && !isAppended) log.append(EVENT.invalidateRead, shard, hash, by, NOTHING, 0, 0);
     }
-    if (event !== null && this.eventBits !== 0 && log.wanted(WANT.subscriptions))
-      appendKeyEvent(log, this.eventBits, shard, db, event, bytes, start, end);
+    if (event !== null && this.eventBits !== 0 && registry.anyKeyEvents)
+      appendKeyEvent(registry, log, this.eventBits, shard, db, event, bytes, start, end);
   }
 
   /** Does any client track keys? */

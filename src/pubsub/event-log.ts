@@ -27,10 +27,7 @@ export const EVENT = {
   shardMessage: 2,
   /** number: database, extra: event and channels (key-event-records.ts), a: key. */
   keyEvent: 3,
-  /**
-   * number: hash of the key, extra: record of the client that changed it or -1, a: key.
-   * Shard -1: the key has not changed but is no longer tracked; a is empty.
-   */
+  /** number: hash of the key, extra: record of the client that changed it or -1, a: key. */
   invalidate: 4,
   /** Every key has changed. */
   invalidateAll: 5,
@@ -38,7 +35,16 @@ export const EVENT = {
   redirected: 6,
   /** a: line. */
   monitor: 7,
+  /** As `invalidate`, for a key that no prefix covers or that is no longer tracked. a is empty: workers know what their clients have read. */
+  invalidateRead: 8,
+  /** The listeners of a name get no further records and must be closed. number: a TOPIC, PREFIX_TOPIC or MONITOR_TOPIC, a: the name. */
+  overrun: 9,
+  /** number: a worker that has no room for more tracked keys. */
+  trackingFull: 10,
 } as const;
+
+/** As the topic of EVENT.overrun: all clients in MONITOR. */
+export const MONITOR_TOPIC = -1;
 
 /** As a shard: the record depends on the journals of several shards. */
 export const ALL_SHARDS = -2;
@@ -110,7 +116,10 @@ export class EventLog {
   private readonly ring: Buffer;
   private readonly worker: number;
   private readonly ringWorker: (worker: number) => void;
-  private appended = false;
+  /** The bytes that this thread has appended since it last rang the listeners. Until it does, they may not read at all. */
+  private unannouncedBytes = 0;
+  /** After READ_LOST: the position of the first record that was not shown. */
+  lostFrom = 0;
 
   private readonly record = new LogRecord();
   private seenVersion = 0;
@@ -134,11 +143,26 @@ export class EventLog {
     return this.ring.length / 2 - RECORD_HEADER_BYTES;
   }
 
+  /** True if one batch of this thread has filled half of the ring, and threatens to overwrite records that nobody could read yet. */
+  get isInBurst(): boolean {
+    return this.unannouncedBytes > this.ring.length / 2;
+  }
+
+  /** The bytes that this batch can still append before it overwrites its own first record. */
+  get burstRoom(): number {
+    return this.ring.length - this.unannouncedBytes;
+  }
+
   // ---- listeners
 
   /** Does any worker want this? `bit`: of WANT. */
   wanted(bit: number): boolean {
     return this.i32[WANTED + 31 - Math.clz32(bit)] !== 0;
+  }
+
+  /** True if clients of other workers have redirected invalidations to this one. */
+  get hasRedirects(): boolean {
+    return (this.i32[WORKERS + this.worker] & WANT.redirects) !== 0;
   }
 
   /** Is any client in MONITOR? Each command checks it. */
@@ -219,7 +243,7 @@ export class EventLog {
     this.f64[HEAD] = head + bytes;
     unlockWord(this.i32, LOCK);
     Atomics.add(this.i32, VERSION, 1);
-    this.appended = true;
+    this.unannouncedBytes += bytes;
     return head;
   }
   private readonly header = Buffer.alloc(RECORD_HEADER_BYTES);
@@ -234,8 +258,8 @@ export class EventLog {
 
   /** Rings all listening workers if this thread has appended records. Called at the end of a batch, without latches. */
   ringListeners(): void {
-    if (!this.appended) return;
-    this.appended = false;
+    if (this.unannouncedBytes === 0) return;
+    this.unannouncedBytes = 0;
     const started = Atomics.load(this.i32, STARTED);
     for (let worker = 0; worker < started; worker++) {
       if (Atomics.load(this.i32, WORKERS + worker) !== 0) this.ringWorker(worker);
@@ -271,7 +295,10 @@ export class EventLog {
       const lost = head - this.cursor > this.ring.length;
       const bytes = lost ? 0 : Math.min(head - this.cursor, SLICE_BYTES, this.copy.length - this.copyEnd);
       if (bytes > 0) this.take(bytes);
-      if (lost) this.cursor = head;
+      if (lost) {
+        this.lostFrom = this.cursor - (this.copyEnd - this.copyStart);
+        this.cursor = head;
+      }
       unlockWord(this.i32, LOCK);
       if (lost) {
         this.copyStart = this.copyEnd = 0;

@@ -5,9 +5,9 @@
 
 import type { NodeShare } from '../cluster/topology.ts';
 import { EVENT_CLASS, KEY_EVENTS, type KeyEvent } from '../keyspace/key-events.ts';
-import type { ReplyWriter } from '../resp/reply-writer.ts';
-import { EVENT, type EventLog, type LogRecord } from './event-log.ts';
-import { TOPIC } from './subscription-registry.ts';
+import { ReplyWriter } from '../resp/reply-writer.ts';
+import type { EventLog, LogRecord } from './event-log.ts';
+import { type SubscriptionRegistry, TOPIC } from './subscription-registry.ts';
 
 /** Bits for the two channels (letters K and E). They do not overlap with EVENT_CLASS. */
 const CHANNELS = { keyspace: 1, keyevent: 2 } as const;
@@ -41,8 +41,9 @@ export function eventBitsOf(setting: string): number {
   return channels === 0 || bits === channels ? 0 : bits;
 }
 
-/** Appends an event of the key bytes[start, end), if `bits` (from eventBitsOf) include its class. */
+/** Appends an event of the key bytes[start, end), if `bits` (from eventBitsOf) include its class and somebody has subscribed to it. */
 export function appendKeyEvent(
+  registry: SubscriptionRegistry,
   log: EventLog,
   bits: number,
   shard: number,
@@ -53,7 +54,29 @@ export function appendKeyEvent(
   end: number,
 ): void {
   if ((bits & event.classBit) === 0) return;
-  log.append(EVENT.keyEvent, shard, db, event.index * 4 + (bits & CHANNEL_BITS), bytes, start, end);
+  channels.rewind(0);
+  if ((bits & CHANNELS.keyspace) !== 0) writeKeyspaceChannel(channels, db, bytes, start, end);
+  const middle = channels.pos;
+  if ((bits & CHANNELS.keyevent) !== 0) writeKeyeventChannel(channels, db, NAMES[event.index]);
+  const extra = event.index * 4 + (bits & CHANNEL_BITS);
+  registry.publishKeyEvent(log, channels.buf, middle, channels.pos, shard, db, extra, bytes, start, end);
+}
+
+const channels = new ReplyWriter(1024);
+/** By database: how the names of the two channels begin. */
+const keyspacePrefixes: Buffer[] = [];
+const keyeventPrefixes: Buffer[] = [];
+
+function writeKeyspaceChannel(out: ReplyWriter, db: number, key: Buffer, start: number, end: number): void {
+  const prefix = (keyspacePrefixes[db] ??= Buffer.from(`__keyspace@${db}__:`));
+  out.raw(prefix, 0, prefix.length);
+  out.raw(key, start, end);
+}
+
+function writeKeyeventChannel(out: ReplyWriter, db: number, name: Buffer): void {
+  const prefix = (keyeventPrefixes[db] ??= Buffer.from(`__keyevent@${db}__:`));
+  out.raw(prefix, 0, prefix.length);
+  out.raw(name, 0, name.length);
 }
 
 /**
@@ -82,17 +105,13 @@ export function writeKeyEvent(record: LogRecord, scratch: ReplyWriter, deliver: 
   const name = NAMES[Math.floor(record.extra / 4)];
   const { buf, aStart, aEnd } = record;
   if ((record.extra & CHANNELS.keyspace) !== 0) {
-    const prefix = Buffer.from(`__keyspace@${record.number}__:`, 'latin1');
     scratch.rewind(0);
-    scratch.raw(prefix, 0, prefix.length);
-    scratch.raw(buf, aStart, aEnd);
+    writeKeyspaceChannel(scratch, record.number, buf, aStart, aEnd);
     deliver(record, scratch.buf, 0, scratch.pos, name, 0, name.length);
   }
   if ((record.extra & CHANNELS.keyevent) !== 0) {
-    const prefix = Buffer.from(`__keyevent@${record.number}__:`, 'latin1');
     scratch.rewind(0);
-    scratch.raw(prefix, 0, prefix.length);
-    scratch.raw(name, 0, name.length);
+    writeKeyeventChannel(scratch, record.number, name);
     deliver(record, scratch.buf, 0, scratch.pos, buf, aStart, aEnd);
   }
 }

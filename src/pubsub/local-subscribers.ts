@@ -69,6 +69,11 @@ export class PatternTable {
     return this.byText.size === 0;
   }
 
+  of(text: string): { readonly all: ReadonlySet<Listener> } | null {
+    const known = this.byText.get(text);
+    return known === undefined ? null : { all: known.listeners };
+  }
+
   /** Calls `visit` for each pattern that matches buf[start, end). */
   forMatching(
     buf: Buffer,

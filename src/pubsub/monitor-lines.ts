@@ -1,6 +1,6 @@
 /** The lines of MONITOR: `+seconds.micros [db address] "argument" …`. */
 import type { Args } from '../resp/args.ts';
-import { EVENT, type EventLog } from './event-log.ts';
+import { EVENT, type EventLog, MONITOR_TOPIC } from './event-log.ts';
 
 const REDACTED = '(redacted)';
 const SPACE = 32;
@@ -37,7 +37,13 @@ function writeShown({ buf, starts, ends }: Args, arg: number, line: Buffer, offs
   return offset;
 }
 
-/** Appends the line for a command, unless it is too long for the log. `origin`: address of the client, or 'lua'. */
+/** The monitors have been given up in the present burst of this thread. */
+let isOverrun = false;
+
+/**
+ * Appends the line for a command, unless it is too long for the log. `origin`: address of the client, or 'lua'. In a burst the monitors are
+ * closed instead, so that their lines do not overwrite the records of other clients.
+ */
 export function appendMonitorLine(
   log: EventLog,
   micros: number,
@@ -46,6 +52,9 @@ export function appendMonitorLine(
   args: Args,
   isSecret: (arg: number) => boolean,
 ): void {
+  if (log.isInBurst && !isOverrun) log.append(EVENT.overrun, -1, MONITOR_TOPIC, 0, args.buf, 0, 0);
+  isOverrun = log.isInBurst;
+  if (isOverrun) return;
   const seconds = Math.floor(micros / 1_000_000);
   const head = `+${seconds}.${String(micros - seconds * 1_000_000).padStart(6, '0')} [${db} ${origin.replace(/[\r\n]/g, ' ')}]`;
   // The length is known before anything is allocated: as a string, the line of a long value would exhaust the heap.

@@ -2,22 +2,23 @@
  * Pub/sub, client-side caching and MONITOR of one worker: manages subscriptions, and delivers records of the event log to connections.
  *
  * Invariant 1: pushes leave through the connection's outbox, after the replies before them (rule "durable before visible").
- * Invariant 2: a connection that may have missed a record is closed. So a client that stays connected has received everything.
+ * Invariant 2: a connection that may have missed a record is closed, or told to empty its cache. So a subscriber that stays connected has
+ *   received everything.
  */
 
 import { takeAll } from '../../native-free-shm/deferred-cleanup.ts';
 import { ReplyWriter } from '../resp/reply-writer.ts';
 import { busLog } from './bus-messages.ts';
 import { ChangePushes } from './change-pushes.ts';
-import { ALL_SHARDS, EVENT, EventLog, LogRecord, READ_LOST, READ_MORE, WANT } from './event-log.ts';
+import { ALL_SHARDS, EVENT, EventLog, LogRecord, MONITOR_TOPIC, READ_LOST, READ_MORE, WANT } from './event-log.ts';
 import { type DeliverOn, isForNode, writeKeyEvent } from './key-event-records.ts';
 import { NamedListeners, PatternTable } from './local-subscribers.ts';
 import { MessageBatch } from './message-batch.ts';
 import type { PubsubMemory } from './pubsub-memory.ts';
-import { type Listener, type PushPeer, Subscriptions } from './push-listener.ts';
+import { type Listener, listenedBytes, type PushPeer, Subscriptions } from './push-listener.ts';
 import { ReadTracking } from './read-tracking.ts';
-import { MAX_NAME_BYTES, SubscriptionRegistry, TOPIC } from './subscription-registry.ts';
-import { TrackingClients } from './tracking-clients.ts';
+import { MAX_NAME_BYTES, PREFIX_TOPIC, SubscriptionRegistry, TOPIC } from './subscription-registry.ts';
+import { INVALIDATE_CHANNEL, TrackingClients } from './tracking-clients.ts';
 import { TRACKED } from './tracking-table.ts';
 import { TransactionMessages } from './transaction-messages.ts';
 
@@ -73,14 +74,15 @@ export class PushHub {
       memory: memory.tracking,
       worker,
       log: this.log,
+      registry: this.registry,
       isOpen: parts.isOpen,
       byId: parts.byId,
       noteAllChanges: parts.noteAllChanges,
       send: (listener, bytes, start, end, shard) => this.send(listener, bytes, start, end, shard),
     });
     this.reads = new ReadTracking(this.tracking, this.log, worker);
-    this.transactionMessages = new TransactionMessages(this.log);
-    this.changes = new ChangePushes(this.log, this.tracking.table);
+    this.transactionMessages = new TransactionMessages(this.log, this.registry);
+    this.changes = new ChangePushes(this.log, this.tracking.table, this.registry);
   }
 
   // ---- for INFO: figures of all workers
@@ -123,9 +125,11 @@ export class PushHub {
   subscribe(listener: Listener, topic: number, name: string): boolean {
     const subscriptions = (listener.subscriptions ??= new Subscriptions());
     if (subscriptions.byTopic[topic].has(name)) return true;
+    if (!listener.heap.reserve(listenedBytes(name))) return false;
     this.log.want(WANT.subscriptions, true);
     const since = this.registry.add(topic, Buffer.from(name, 'latin1'), this.log);
     if (since < 0) {
+      listener.heap.release(listenedBytes(name));
       this.updateWants();
       return false;
     }
@@ -142,6 +146,7 @@ export class PushHub {
     const { subscriptions } = listener;
     if (subscriptions === null || !subscriptions.byTopic[topic].delete(name)) return false;
     this.tableOf(topic).remove(name, listener);
+    listener.heap.release(listenedBytes(name));
     this.registry.remove(topic, Buffer.from(name, 'latin1'));
     listener.isSubscriber = subscriptions.total > 0;
     this.forgetIfIdle(listener);
@@ -250,7 +255,7 @@ export class PushHub {
     if (!this.log.listening || !this.log.hasNews()) return false;
     const outcome = this.log.read(this.onRecord);
     this.batch.flush();
-    if (outcome === READ_LOST) this.closeAll();
+    if (outcome === READ_LOST) this.handleLoss(this.log.lostFrom);
     this.tracking.endOfRecords();
     return outcome === READ_MORE || outcome === READ_LOST;
   }
@@ -277,9 +282,30 @@ export class PushHub {
     this.flush();
   }
 
-  private closeAll(): void {
-    const all = [...this.listeners, ...this.tracking.clients()];
-    for (const listener of all) listener.peer?.close();
+  /** The records from `position` on were overwritten. Only the clients that one of them was for are closed. */
+  private handleLoss(position: number): void {
+    for (const listener of [...this.listeners])
+      if (listener.isMonitor || this.hasMissed(listener, position)) listener.peer?.close();
+    const redirectTargets = this.log.hasRedirects ? this.channels.of(INVALIDATE_CHANNEL)?.all : undefined;
+    this.tracking.handleLoss(position, [...(redirectTargets ?? [])]);
+  }
+
+  private hasMissed({ subscriptions }: Listener, position: number): boolean {
+    for (const [topic, names] of subscriptions?.byTopic.entries() ?? []) {
+      for (const [name, since] of names)
+        if (this.registry.lastRecord(topic, Buffer.from(name, 'latin1')) >= Math.max(position, since)) return true;
+    }
+    return false;
+  }
+
+  private closeOverrun({ number: topic, buf, aStart, aEnd, position }: LogRecord): void {
+    const name = buf.toString('latin1', aStart, aEnd);
+    if (topic === PREFIX_TOPIC) return this.tracking.closeOverrun(name);
+    const listeners = topic === MONITOR_TOPIC ? this.monitors : (this.tableOf(topic).of(name)?.all ?? []);
+    for (const listener of [...listeners]) {
+      const since = listener.subscriptions?.byTopic[topic]?.get(name) ?? 0;
+      if (since <= position) listener.peer?.close();
+    }
   }
 
   private readonly onRecord = (record: LogRecord): void => {
@@ -300,6 +326,9 @@ export class PushHub {
     switch (record.kind) {
       case EVENT.keyEvent:
         writeKeyEvent(record, this.names, this.deliverKeyEvent);
+        return;
+      case EVENT.overrun:
+        this.closeOverrun(record);
         return;
       case EVENT.monitor:
         for (const monitor of this.monitors) this.send(monitor, record.buf, record.aStart, record.aEnd, -1);

@@ -1,4 +1,5 @@
 /** What pub/sub needs of a client connection. Session (src/command-api/session.ts) implements Listener. */
+import type { HeapAccount } from '../../native-free-shm/heap-budget.ts';
 import type { NodeShare } from '../cluster/topology.ts';
 
 /** A buffer whose ranges go to several connections. */
@@ -18,6 +19,11 @@ export interface PushPeer {
   flushPushes(): void;
   /** Closes the connection because pushes were lost. */
   close(): void;
+}
+
+/** The heap memory of a subscription or a tracked prefix: entries in two maps, a set of listeners, and up to two copies of the name. */
+export function listenedBytes(name: string): number {
+  return 512 + 2 * name.length;
 }
 
 export class Subscriptions {
@@ -44,6 +50,8 @@ export interface Listener {
   readonly record: number;
   readonly resp: 2 | 3;
   readonly peer: PushPeer | null;
+  /** Its subscriptions and prefixes are reserved here. */
+  readonly heap: HeapAccount;
   /** The shards whose keyspace events it gets. Null: all. */
   readonly share: NodeShare | null;
   /** Null before the first subscription. */

@@ -63,6 +63,6 @@ export class ReadTracking {
 
   private evictFrom(shard: number): void {
     const hash = this.clients.table.evict(shard);
-    if (hash !== null) this.log.append(EVENT.invalidate, -1, hash, -1, NO_KEY, 0, 0);
+    if (hash !== null) this.log.append(EVENT.invalidateRead, -1, hash, -1, NO_KEY, 0, 0);
   }
 }

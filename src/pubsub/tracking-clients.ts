@@ -5,12 +5,15 @@
  *   shared table and an invalidation follows, the client is found here.
  * Invariant 2: the connection queues an invalidation after the reply of the read that it concerns. So a client never keeps an outdated
  *   value for good.
+ * Invariant 3: a key that is not remembered for lack of memory is followed by EVENT.trackingFull, which empties the caches of all readers.
  */
 import { takeAll } from '../../native-free-shm/deferred-cleanup.ts';
+import { HEAP_SHARE } from '../../native-free-shm/heap-budget.ts';
 import { ReplyWriter } from '../resp/reply-writer.ts';
 import { ALL_SHARDS, EVENT, type EventLog, type LogRecord, WANT } from './event-log.ts';
 import { type KeyChange, type Prefix, PrefixTable } from './prefix-table.ts';
-import type { Listener } from './push-listener.ts';
+import { type Listener, listenedBytes } from './push-listener.ts';
+import { MAX_PREFIX_BYTES, PREFIX_TOPIC, type SubscriptionRegistry } from './subscription-registry.ts';
 import { TRACKED, type TrackingMemory, TrackingTable } from './tracking-table.ts';
 
 export interface TrackingOptions {
@@ -43,10 +46,22 @@ interface TrackedKey {
 
 export const INVALIDATE_CHANNEL = '__redis__:invalidate';
 
+/** Estimates of heap memory: a key, each client in its set, and a client's session, which the sets keep alive after it has disconnected. */
+const KEY_HEAP_BYTES = 400;
+const ITEM_HEAP_BYTES = 48;
+const READER_HEAP_BYTES = 4096;
+
+const NO_BYTES = Buffer.alloc(0);
+
+function registeredName(prefix: string): Buffer {
+  return Buffer.from(prefix.slice(0, MAX_PREFIX_BYTES), 'latin1');
+}
+
 export class TrackingClients {
   readonly table: TrackingTable;
   private readonly worker: number;
   private readonly log: EventLog;
+  private readonly registry: SubscriptionRegistry;
   private readonly isOpen: (record: number, id: number) => boolean;
   private readonly noteAllChanges: () => void;
   private readonly byId: (id: number) => Listener | null;
@@ -56,6 +71,11 @@ export class TrackingClients {
   private keys = new Map<number, TrackedKey>();
   /** Sum of the listeners of all keys. */
   private items = 0;
+  /** The clients that have read keys since all keys were last forgotten. */
+  private readonly readers = new Set<Listener>();
+  /** The memory of `keys` and `readers`. */
+  private keyBytes = 0;
+  private isFull = false;
   private readonly prefixes = new PrefixTable();
   /** Prefixes with changed keys since the last endOfRecords(). */
   private changedPrefixes: Prefix[] = [];
@@ -66,6 +86,7 @@ export class TrackingClients {
     memory: TrackingMemory;
     worker: number;
     log: EventLog;
+    registry: SubscriptionRegistry;
     isOpen: (record: number, id: number) => boolean;
     byId: (id: number) => Listener | null;
     noteAllChanges: () => void;
@@ -74,25 +95,23 @@ export class TrackingClients {
     this.table = new TrackingTable(parts.memory);
     this.worker = parts.worker;
     this.log = parts.log;
+    this.registry = parts.registry;
     this.isOpen = parts.isOpen;
     this.byId = parts.byId;
     this.noteAllChanges = parts.noteAllChanges;
     this.send = parts.send;
   }
 
-  clients(): Iterable<Listener> {
-    return this.states.keys();
-  }
-
   // ---- CLIENT TRACKING
 
-  /** Starts tracking for a client, or changes its options. New prefixes are added to those it has. */
-  start(listener: Listener, options: TrackingOptions): Tracking {
+  /** Starts tracking for a client, or changes its options. New prefixes are added to those it has. Null: there is no memory for them, and nothing has changed. */
+  start(listener: Listener, options: TrackingOptions): Tracking | null {
     this.noteAllChanges();
     const before = this.states.get(listener);
     const known = before?.prefixes ?? [];
     const added = options.broadcast ? (options.prefixes.length === 0 ? [''] : options.prefixes) : [];
     const prefixes = [...new Set([...known, ...added])];
+    if (!this.register(listener, prefixes.slice(known.length))) return null;
     const state: Tracking = { ...options, prefixes, caching: null, isBroken: false };
     if (before === undefined) this.table.addTo(this.worker, TRACKED.clients, 1);
     this.states.set(listener, state);
@@ -101,6 +120,25 @@ export class TrackingClients {
     }
     this.updateWants();
     return state;
+  }
+
+  /** Reserves memory for all prefixes or none, and tells the writers about them. */
+  private register(listener: Listener, prefixes: readonly string[]): boolean {
+    if (prefixes.length > 0) this.log.want(WANT.prefixes, true);
+    for (const [i, prefix] of prefixes.entries()) {
+      const isReserved = listener.heap.reserve(listenedBytes(prefix));
+      if (isReserved && this.registry.add(PREFIX_TOPIC, registeredName(prefix), this.log) >= 0) continue;
+      if (isReserved) listener.heap.release(listenedBytes(prefix));
+      for (const done of prefixes.slice(0, i)) this.unregister(listener, done);
+      this.updateWants();
+      return false;
+    }
+    return true;
+  }
+
+  private unregister(listener: Listener, prefix: string): void {
+    this.registry.remove(PREFIX_TOPIC, registeredName(prefix));
+    listener.heap.release(listenedBytes(prefix));
   }
 
   stop(listener: Listener): void {
@@ -117,6 +155,7 @@ export class TrackingClients {
     if (this.states.size === 0) this.forgetKeys();
     for (const prefix of state.prefixes) {
       if (this.prefixes.remove(prefix, listener)) this.table.addTo(this.worker, TRACKED.prefixes, -1);
+      this.unregister(listener, prefix);
       yield true;
     }
     this.updateWants();
@@ -131,16 +170,30 @@ export class TrackingClients {
 
   /** Called before a client reads a key (invariant 1). */
   remember(listener: Listener, hash: number, buf: Buffer, start: number, end: number): void {
+    if (!this.readers.has(listener)) {
+      this.readers.add(listener);
+      this.keyBytes += READER_HEAP_BYTES;
+    }
+    if (!this.hasRoom(KEY_HEAP_BYTES + end - start)) return;
     const first = this.keys.get(hash) ?? null;
     let entry = first;
     while (entry !== null && entry.key.compare(buf, start, end) !== 0) entry = entry.next;
     if (entry === null) {
       entry = { key: Buffer.from(buf.subarray(start, end)), listeners: new Set(), next: first };
       this.keys.set(hash, entry);
+      this.keyBytes += KEY_HEAP_BYTES + end - start;
     }
     if (entry.listeners.has(listener)) return;
     entry.listeners.add(listener);
     this.countItems(1);
+  }
+
+  /** See invariant 3. */
+  private hasRoom(bytes: number): boolean {
+    if (this.isFull) return false;
+    this.isFull = this.keyBytes + this.items * ITEM_HEAP_BYTES + bytes > HEAP_SHARE.trackedKeys;
+    if (this.isFull) this.log.append(EVENT.trackingFull, -1, this.worker, 0, NO_BYTES, 0, 0);
+    return !this.isFull;
   }
 
   private countItems(by: number): void {
@@ -153,8 +206,11 @@ export class TrackingClients {
   onRecord(record: LogRecord): void {
     if (record.kind === EVENT.invalidate) {
       this.invalidate(record);
-      // an evicted key has not changed
-      if (record.shard !== -1) this.noteChange(record);
+      this.noteChange(record);
+    } else if (record.kind === EVENT.invalidateRead) {
+      this.invalidate(record);
+    } else if (record.kind === EVENT.trackingFull) {
+      if (record.number === this.worker) this.invalidateReaders();
     } else if (record.kind === EVENT.invalidateAll) {
       this.invalidateAll(record.shard);
     } else if (record.kind === EVENT.redirected) {
@@ -175,6 +231,7 @@ export class TrackingClients {
       list.array(1);
       list.bulk(entry.key, 0, entry.key.length);
       this.countItems(-entry.listeners.size);
+      this.keyBytes -= KEY_HEAP_BYTES + entry.key.length;
       for (const listener of entry.listeners) {
         const state = this.states.get(listener);
         if (state === undefined || state.broadcast || (state.noLoop && listener.record === record.extra)) continue;
@@ -224,7 +281,38 @@ export class TrackingClients {
     for (const [listener, state] of this.states) this.tell(listener, state, this.list.buf, 0, 0, shard);
   }
 
+  private invalidateReaders(): void {
+    const readers = [...this.readers];
+    this.forgetKeys();
+    for (const listener of readers) {
+      const state = this.states.get(listener);
+      if (state?.broadcast === false) this.tell(listener, state, NO_BYTES, 0, 0, -1);
+    }
+  }
+
+  /**
+   * The records from `position` on were overwritten. Clients whose prefixes one of them was for are closed. The others may have missed an
+   * invalidation of a key that they have read, or of all keys, so they empty their caches. So do `redirectTargets`.
+   */
+  handleLoss(position: number, redirectTargets: readonly Listener[]): void {
+    this.closeWhere((prefix) => this.registry.lastRecord(PREFIX_TOPIC, registeredName(prefix)) >= position);
+    this.invalidateAll(ALL_SHARDS);
+    for (const target of redirectTargets) this.sendTo(target, true, NO_BYTES, 0, 0, ALL_SHARDS);
+  }
+
+  /** Closes the clients of a prefix that gets no more records. `name` is the prefix as the registry has it. */
+  closeOverrun(name: string): void {
+    this.closeWhere((prefix) => prefix.slice(0, MAX_PREFIX_BYTES) === name);
+  }
+
+  private closeWhere(isLost: (prefix: string) => boolean): void {
+    for (const [listener, { prefixes }] of [...this.states]) if (prefixes.some(isLost)) listener.peer?.close();
+  }
+
   private forgetKeys(): void {
+    this.readers.clear();
+    this.keyBytes = 0;
+    this.isFull = false;
     // a new map, because clearing one with a million keys takes long
     if (this.keys.size > 0) this.keys = new Map();
     this.countItems(-this.items);

@@ -9,6 +9,8 @@ export interface ReadChoice {
   readonly afterToken: string;
 }
 
+/** A connection keeps its token on the heap. One that names all regions is shorter. */
+const MAX_TOKEN_LENGTH = 8192;
 const TOKEN = /^\d{1,3}:\d{1,15}(,\d{1,3}:\d{1,15}){0,1023}$/;
 
 export function tokenOf(regions: readonly RegionWords[]): string {
@@ -17,7 +19,7 @@ export function tokenOf(regions: readonly RegionWords[]): string {
 
 /** The indexes by region. Tokens may be joined by commas: the highest index counts. Null: it is no token. */
 export function parseToken(token: string): number[] | null {
-  if (!TOKEN.test(token)) return null;
+  if (token.length > MAX_TOKEN_LENGTH || !TOKEN.test(token)) return null;
   const indexes: number[] = [];
   for (const part of token.split(',')) {
     const [region, index] = part.split(':').map(Number);

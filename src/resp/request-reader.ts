@@ -53,6 +53,8 @@ export class RequestReader {
   maxBulkBytes = DEFAULT_MAX_BULK_BYTES;
   /** False: the client has not authenticated yet, and the lower limits of Redis apply. */
   authenticated = true;
+  /** A command is rejected when more arguments than this have arrived. At least FAST_ARGUMENTS. */
+  readonly maxArguments: number;
   /** After PROTOCOL_ERROR: the text of the error, without its code. */
   error = '';
   /** After NEED_MORE: the least size of the whole frame, so that the caller can allocate a large enough buffer at once. Otherwise 0. */
@@ -75,6 +77,10 @@ export class RequestReader {
   private canonical = true;
   /** start, end of each parsed argument. */
   private ranges: Int32Array = NO_RANGES;
+
+  constructor(maxArguments = MAX_ARGUMENTS) {
+    this.maxArguments = maxArguments;
+  }
 
   /**
    * Parses one command out of buf[pos, end) into `args`. Returns the position after it, NEED_MORE or PROTOCOL_ERROR.
@@ -205,6 +211,7 @@ export class RequestReader {
       }
     }
     while (this.parsed < this.announced) {
+      if (this.parsed === this.maxArguments) return this.fail('Protocol error: too many arguments');
       if (this.bulkBytes < 0) {
         const outcome = this.lengthLine(buf, pos, end);
         if (outcome !== 0) return outcome;

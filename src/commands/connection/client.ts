@@ -8,7 +8,13 @@ import type { Args } from '../../resp/args.ts';
 import { parseLong } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { ClientFilter } from './client-filter.ts';
-import { BAD_CLIENT_NAME, isPrintable, setClientName } from './client-text.ts';
+import {
+  BAD_CLIENT_NAME,
+  CLIENT_TEXT_TOO_LONG,
+  isPrintable,
+  MAX_CLIENT_TEXT_BYTES,
+  setClientName,
+} from './client-text.ts';
 
 export function clientId(session: Session, _args: Args, reply: ReplyWriter): void {
   reply.integer(session.id);
@@ -21,6 +27,7 @@ export function clientGetname(session: Session, _args: Args, reply: ReplyWriter)
 
 export function clientSetname(session: Session, args: Args, reply: ReplyWriter): void {
   if (!isPrintable(args, 2)) return reply.error(BAD_CLIENT_NAME);
+  if (args.length(2) > MAX_CLIENT_TEXT_BYTES) return reply.error(CLIENT_TEXT_TOO_LONG);
   setClientName(session, args.text(2));
   reply.ok();
 }
@@ -31,6 +38,7 @@ export function clientSetinfo(session: Session, args: Args, reply: ReplyWriter):
   if (!isPrintable(args, 3)) {
     return reply.error(`ERR ${args.text(2)} cannot contain spaces, newlines or special characters.`);
   }
+  if (args.length(3) > MAX_CLIENT_TEXT_BYTES) return reply.error(CLIENT_TEXT_TOO_LONG);
   const text = args.text(3);
   if (isName) session.libName = text;
   else session.libVersion = text;

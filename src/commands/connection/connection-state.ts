@@ -11,7 +11,13 @@ import type { Session } from '../../command-api/session.ts';
 import type { Args } from '../../resp/args.ts';
 import { parseInteger, parseLong } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
-import { BAD_CLIENT_NAME, isPrintable, setClientName } from './client-text.ts';
+import {
+  BAD_CLIENT_NAME,
+  CLIENT_TEXT_TOO_LONG,
+  isPrintable,
+  MAX_CLIENT_TEXT_BYTES,
+  setClientName,
+} from './client-text.ts';
 import { clearTracking } from './client-tracking.ts';
 
 const NO_PASSWORD_SET =
@@ -72,6 +78,7 @@ function parseHello(args: Args): { user: number; name: number } | string {
     } else if (args.equalsIgnoreCase(i, 'setname') && more >= 1) {
       name = ++i;
       if (!isPrintable(args, name)) return BAD_CLIENT_NAME;
+      if (args.length(name) > MAX_CLIENT_TEXT_BYTES) return CLIENT_TEXT_TOO_LONG;
     } else {
       return `ERR Syntax error in HELLO option '${args.text(i)}'`;
     }

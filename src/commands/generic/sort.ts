@@ -1,5 +1,6 @@
 /** SORT and SORT_RO. Elements and weights are copied to private memory and sorted there. */
 
+import { HEAP_SHARE } from '../../../native-free-shm/heap-budget.ts';
 import type { CommandContext } from '../../command-api/command-context.ts';
 import { ERR } from '../../command-api/errors.ts';
 import { ScoreCollector } from '../../datatypes/score-collector.ts';
@@ -17,6 +18,10 @@ import { SortRequest, unnamedKeysOption } from './sort-request.ts';
 const NOT_NUMBERS = "ERR One or more scores can't be converted into double";
 const LARGEST_OWN_BLOCK_BYTES = 128 * 1024;
 const BLANK = 32;
+/** A parsed pattern takes about a kilobyte of the heap. */
+const MAX_GETS = HEAP_SHARE.request / 1024;
+const KEPT_GETS = 64;
+const TOO_MANY_GETS = 'OOM the GET patterns need more memory than the heap limit allows';
 
 const request = new SortRequest();
 const by = new SortPattern();
@@ -34,6 +39,7 @@ let to = 0;
 
 export function sort(ctx: CommandContext, args: Args, mayStore: boolean, reply: ReplyWriter): void {
   if (!request.parse(args, mayStore, reply)) return;
+  if (request.gets.length > MAX_GETS && !ctx.isRecord) return reply.error(TOO_MANY_GETS);
   // a master of Redis 7.4 allows patterns within the slot, and sends the command
   const option = ctx.slots === null || ctx.isRecord ? null : unnamedKeysOption(args);
   if (option !== null) return reply.error(`ERR ${option} option of SORT denied in Cluster mode.`);
@@ -59,6 +65,7 @@ export function sort(ctx: CommandContext, args: Args, mayStore: boolean, reply: 
   }
   if (request.store === 0) replyResult(ctx, reply);
   else storeResult(ctx, args, reply);
+  if (gets.length > KEPT_GETS) gets.length = KEPT_GETS;
 }
 
 /** Copies the elements of entry `h`. */
@@ -151,7 +158,7 @@ function replyResult(ctx: CommandContext, reply: ReplyWriter): void {
   const { bytes, starts, lengths } = elements;
   const each = request.gets.length;
   reply.array((to - from) * Math.max(each, 1));
-  for (let i = from; i < to; i++) {
+  for (let i = from; i < to && !reply.isCut; i++) {
     const start = starts[order[i]];
     const end = start + lengths[order[i]];
     if (each === 0) reply.bulk(bytes, start, end);

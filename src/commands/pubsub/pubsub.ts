@@ -2,6 +2,7 @@
 
 import { wrongFormError } from '../../command-api/errors.ts';
 import type { Session } from '../../command-api/session.ts';
+import { globMatch } from '../../keyspace/glob.ts';
 import { shardOfSlot, slotOf } from '../../keyspace/slot.ts';
 import { EVENT } from '../../pubsub/event-log.ts';
 import { TOPIC } from '../../pubsub/subscription-registry.ts';
@@ -27,7 +28,10 @@ export function subscribe(session: Session, args: Args, topic: number, reply: Re
   for (let i = 1; i < args.count; i++) if (args.length(i) > pushes.maxNameBytes) return reply.error(NAME_TOO_LONG);
   session.answersByPush = true;
   for (let i = 1; i < args.count; i++) {
-    if (!pushes.subscribe(session, topic, args.text(i))) return reply.error(NO_ROOM);
+    if (!pushes.subscribe(session, topic, args.text(i))) {
+      reply.error(NO_ROOM);
+      break;
+    }
     reply.push(3);
     reply.bulkText(SUBSCRIBED[topic]);
     reply.bulk(args.buf, args.starts[i], args.ends[i]);
@@ -65,10 +69,12 @@ function noteCounts(session: Session): void {
 
 export function publish(session: Session, args: Args, isShard: boolean, reply: ReplyWriter): void {
   const { registry, log, busLog, transactionMessages } = session.server.pushes;
-  const to = session.isExecuting && session.server.raft !== null ? transactionMessages : log;
+  const isDeferred = session.isExecuting && session.server.raft !== null;
   if (args.length(1) + args.length(2) > log.maxBytes) return reply.error(MESSAGE_TOO_LONG);
   const { buf, starts, ends } = args;
-  reply.integer(registry.publish(isShard, to, buf, starts[1], ends[1], starts[2], ends[2]));
+  const receivers = registry.publish(isShard, isDeferred ? null : log, buf, starts[1], ends[1], starts[2], ends[2]);
+  if (isDeferred && receivers > 0) transactionMessages.add(isShard, buf, starts[1], ends[1], starts[2], ends[2]);
+  reply.integer(receivers);
   if (busLog === null) return session.server.propagate(session, isShard ? 'SPUBLISH' : 'PUBLISH', args, 1);
   // replicas get it over the bus, too
   busLog.append(
@@ -86,24 +92,31 @@ export function publish(session: Session, args: Args, isShard: boolean, reply: R
 }
 
 /** Cluster clients add up the replies of all nodes. So one node of cluster-ports reports a name: the one that would count it as a key. */
-function isCounted({ share, server }: Session, name: Buffer): boolean {
-  return share === null || share.counts[shardOfSlot(slotOf(name, 0, name.length), server.shards)];
+function isCounted({ share, server }: Session, buf: Buffer, start: number, end: number): boolean {
+  return share === null || share.counts[shardOfSlot(slotOf(buf, start, end), server.shards)];
 }
 
-function countedNames(session: Session, topic: number, pattern: Buffer | null): Buffer[] {
-  return session.server.pushes.registry.list(topic, pattern).filter((name) => isCounted(session, name));
+/** Returns the number of names that match the pattern, and writes them to `reply`. Null stands for all names, and for no output. */
+function countNames(session: Session, topic: number, pattern: Buffer | null, reply: ReplyWriter | null): number {
+  let count = 0;
+  session.server.pushes.registry.forEachName(topic, (buf, start, end) => {
+    if (pattern !== null && !globMatch(pattern, 0, pattern.length, buf, start, end, false)) return;
+    if (!isCounted(session, buf, start, end)) return;
+    reply?.bulk(buf, start, end);
+    count++;
+  });
+  return count;
 }
 
 export function countPatterns(session: Session, _args: Args, reply: ReplyWriter): void {
   if (session.share === null) reply.integer(session.server.pushes.patternCount());
-  else reply.integer(countedNames(session, TOPIC.pattern, null).length);
+  else reply.integer(countNames(session, TOPIC.pattern, null, null));
 }
 
 export function replyChannels(session: Session, args: Args, topic: number, reply: ReplyWriter): void {
   if (args.count > 3) return reply.error(wrongFormError(args, 'PUBSUB'));
-  const names = countedNames(session, topic, args.count > 2 ? args.bytes(2) : null);
-  reply.array(names.length);
-  for (const name of names) reply.bulk(name, 0, name.length);
+  const mark = reply.mark();
+  reply.arrayBefore(mark, countNames(session, topic, args.count > 2 ? args.bytes(2) : null, reply));
 }
 
 export function replyCounts(session: Session, args: Args, topic: number, reply: ReplyWriter): void {
@@ -112,7 +125,7 @@ export function replyCounts(session: Session, args: Args, topic: number, reply: 
   for (let i = 2; i < args.count; i++) {
     reply.bulk(args.buf, args.starts[i], args.ends[i]);
     const count = registry.count(topic, args.buf, args.starts[i], args.ends[i]);
-    reply.integer(isCounted(session, args.bytes(i)) ? count : 0);
+    reply.integer(isCounted(session, args.buf, args.starts[i], args.ends[i]) ? count : 0);
   }
 }
 

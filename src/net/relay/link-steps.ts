@@ -4,7 +4,7 @@ import { isLocal } from '../../command-api/local-client.ts';
 import { LINK_STATE } from '../../command-api/relayed.ts';
 import type { Session } from '../../command-api/session.ts';
 import { setClientName } from '../../commands/connection/client-text.ts';
-import { clearTracking } from '../../commands/connection/client-tracking.ts';
+import { clearTracking, NO_ROOM_FOR_PREFIXES } from '../../commands/connection/client-tracking.ts';
 import { randomHex } from '../../env/random.ts';
 import { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
@@ -45,7 +45,8 @@ function adopt(session: Session, args: Args, reply: ReplyWriter): void {
   if (refusal !== null) return reply.error(refusal);
   takeState(session, state);
   reply.resp = session.resp;
-  reply.ok();
+  if (takeTracking(session, state)) reply.ok();
+  else reply.error(NO_ROOM_FOR_PREFIXES);
 }
 
 /** The client gets no more than it would get if it connected to this node itself. */
@@ -60,7 +61,7 @@ function refusalOf({ server }: Session, state: ClientState, secret: string): str
 }
 
 function takeState(session: Session, state: ClientState): void {
-  const { users, clients, pushes } = session.server;
+  const { users, clients } = session.server;
   const { record } = session;
   if (session.linkState === LINK_STATE.none) session.linkState = LINK_STATE.open;
   session.authenticated = true;
@@ -74,6 +75,13 @@ function takeState(session: Session, state: ClientState): void {
   clients.setUser(record, session.user.name, session.user.number);
   clients.setResp(record, state.resp);
   clients.describe(record, { libName: 'skein-relay', libVersion: state.addr });
+}
+
+/** False: there is no memory for the client's prefixes. */
+function takeTracking(session: Session, state: ClientState): boolean {
   if (session.tracking !== null && session.tracking.broadcast !== state.tracking?.broadcast) clearTracking(session);
-  if (state.tracking !== null) session.tracking = pushes.tracking.start(session, state.tracking);
+  if (state.tracking === null) return true;
+  const tracking = session.server.pushes.tracking.start(session, state.tracking);
+  if (tracking !== null) session.tracking = tracking;
+  return tracking !== null;
 }

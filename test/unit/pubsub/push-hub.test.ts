@@ -1,5 +1,8 @@
 /** Two workers' hubs over the same memory, without sockets: who receives what, and what the others are told of it. */
 import { describe, expect, test } from 'vitest';
+import { HeapAccount, HeapBudget } from '../../../native-free-shm/heap-budget.ts';
+import { GENERIC_EVENT } from '../../../src/keyspace/key-events.ts';
+import { eventBitsOf } from '../../../src/pubsub/key-event-records.ts';
 import { createPubsubMemory } from '../../../src/pubsub/pubsub-memory.ts';
 import { PushHub } from '../../../src/pubsub/push-hub.ts';
 import type { Listener, SharedPushes, Subscriptions } from '../../../src/pubsub/push-listener.ts';
@@ -10,6 +13,7 @@ class FakeListener implements Listener {
   readonly id: number;
   readonly record: number;
   readonly resp: 2 | 3;
+  readonly heap = new HeapAccount(new HeapBudget(2 ** 30));
   subscriptions: Subscriptions | null = null;
   isSubscriber = false;
   isMonitor = false;
@@ -48,6 +52,12 @@ class FakeListener implements Listener {
   get type(): string {
     return this.text.slice(0, 1);
   }
+}
+
+function channelsOf({ registry }: PushHub): string[] {
+  const names: string[] = [];
+  registry.forEachName(TOPIC.channel, (buf, start, end) => names.push(buf.toString('latin1', start, end)));
+  return names;
 }
 
 function workers(logBytes = 1 << 16) {
@@ -101,8 +111,7 @@ describe('publishing over two workers', () => {
     expect(c.take()).toEqual(['smessage', 'news', 'm2']);
     expect(publish(0, 'other', 'x')).toBe(0);
     const { registry } = hubs[0];
-    expect(registry.list(TOPIC.channel, null).map(String)).toEqual(['news']);
-    expect(registry.list(TOPIC.channel, Buffer.from('x*'))).toEqual([]);
+    expect(channelsOf(hubs[0])).toEqual(['news']);
     expect(registry.count(TOPIC.channel, Buffer.from('news'), 0, 4)).toBe(2);
     expect([hubs[0].channelCount(), hubs[0].patternCount(), hubs[0].shardChannelCount()]).toEqual([1, 2, 1]);
   });
@@ -155,7 +164,36 @@ describe('publishing over two workers', () => {
     hubs[0].leave(late);
     expect(publish(1, 'c', 'o')).toBe(0);
     expect(hubs[0].log.listening).toBe(false);
-    expect(hubs[1].registry.list(TOPIC.channel, null)).toEqual([]);
+    expect(channelsOf(hubs[1])).toEqual([]);
+  });
+
+  test('a worker that lags keeps the listeners for whom it has lost nothing', () => {
+    const { hubs, connect, publish } = workers(4096);
+    const [idle, caching, wanting] = [connect(0), connect(0, 3), connect(0)];
+    hubs[0].subscribe(idle, TOPIC.pattern, 'other*');
+    hubs[0].subscribe(wanting, TOPIC.pattern, 'c*');
+    hubs[0].tracking.start(caching, OPTIONS);
+    publish(1, 'other', 'before');
+    const buf = Buffer.from(`c${'x'.repeat(500)}`);
+    for (let i = 0; i < 20; i++) {
+      hubs[1].registry.publish(false, hubs[1].log, buf, 0, 1, 1, buf.length);
+      hubs[1].log.ringListeners();
+    }
+    hubs[0].catchUp();
+    expect([idle.closed, caching.closed, wanting.closed]).toEqual([false, false, true]);
+    expect(caching.take()).toEqual(['invalidate', '_']);
+  });
+
+  test('changes that nobody wants are not appended', () => {
+    const { hubs, connect } = workers();
+    hubs[0].subscribe(connect(0), TOPIC.channel, '__keyspace@0__:other');
+    hubs[0].subscribe(connect(0), TOPIC.pattern, '__key*:del');
+    hubs[0].tracking.start(connect(0, 3), { ...OPTIONS, broadcast: true, prefixes: ['other'] });
+    hubs[1].changes.eventBits = eventBitsOf('KEA');
+    hubs[1].changes.changed(0, 0, GENERIC_EVENT.expire, 1, Buffer.from('key'), 0, 3, -1);
+    expect(hubs[1].log.head()).toBe(0);
+    hubs[1].changes.changed(0, 0, GENERIC_EVENT.del, 1, Buffer.from('key'), 0, 3, -1);
+    expect(hubs[1].log.head()).toBeGreaterThan(0);
   });
 
   test('a worker that lags loses its listeners', () => {
