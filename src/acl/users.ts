@@ -10,6 +10,7 @@
  * Invariant 2: a thread keeps the object of a user until the user is deleted, and a deleted user has no rights. So a session that refers to
  *              its user always has the present rights.
  */
+import { HEAP_SHARE } from '../../native-free-shm/heap-budget.ts';
 import { sparseBytes } from '../../native-free-shm/shared-bytes.ts';
 import { type LogRecord, RECORD_LOG_WORDS, SharedRecordLog } from '../../native-free-shm/shared-record-log.ts';
 import type { CommandCatalog } from './command-catalog.ts';
@@ -30,6 +31,10 @@ const OPEN_TO_ALL = ['on', 'nopass', '~*', '&*', '+@all'];
 const NO_ROOM: RuleProblem = { rule: null, message: 'There is no room for more users' };
 const BAD_NAME: RuleProblem = { rule: null, message: "Usernames can't contain spaces or null characters" };
 const EMPTY_NAME: RuleProblem = { rule: null, message: "Usernames can't be empty" };
+
+/** Every thread has all users on its heap. These are estimates for a user, and for each of its rules besides the text. */
+const USER_HEAP_BYTES = 2048;
+const RULE_HEAP_BYTES = 512;
 
 export interface UsersMemory {
   control: SharedArrayBuffer;
@@ -66,6 +71,9 @@ export class Users {
   private readonly derivedKeys = new DerivedKeys();
   private readonly byName = new Map<string, User>();
   private readonly byNumber = new Map<number, User>();
+  /** The heap memory of each user by name, and of all. */
+  private readonly sizes = new Map<string, number>();
+  private heapBytes = 0;
 
   constructor(parts: UsersParts) {
     this.parts = parts;
@@ -120,6 +128,20 @@ export class Users {
   private enter(user: User): void {
     this.byName.set(user.name, user);
     this.byNumber.set(user.number, user);
+    this.setSize(user.name, heapBytesOf(user.name, user.text.split(' ')));
+  }
+
+  private setSize(name: string, bytes: number): void {
+    this.heapBytes += bytes - (this.sizes.get(name) ?? 0);
+    if (bytes === 0) this.sizes.delete(name);
+    else this.sizes.set(name, bytes);
+  }
+
+  /** A change that frees memory is always possible. */
+  private hasRoomFor(user: User): boolean {
+    const bytes = heapBytesOf(user.name, user.text.split(' '));
+    const growth = bytes - (this.sizes.get(user.name) ?? 0);
+    return growth <= 0 || this.heapBytes + growth <= HEAP_SHARE.users;
   }
 
   private readUser(name: string, text: string): void {
@@ -135,6 +157,7 @@ export class Users {
     if (user === undefined) return;
     user.revokeAll();
     this.byName.delete(name);
+    this.setSize(name, 0);
     this.byNumber.delete(user.number);
   }
 
@@ -145,6 +168,8 @@ export class Users {
       if (this.byName.get(user.name) !== user) this.byNumber.delete(user.number);
     }
     this.byName.clear();
+    this.sizes.clear();
+    this.heapBytes = 0;
   }
 
   /** Can the rules be applied to a new user? */
@@ -154,13 +179,14 @@ export class Users {
 
   // ---- changes. Each returns null, or a problem, and then nothing has changed.
 
-  /** ACL SETUSER: creates the user, or changes it. */
-  set(name: string, rules: readonly string[]): RuleProblem | null {
+  /** ACL SETUSER: creates the user, or changes it. `isSetting`: the rules come from the configuration, which the heap's share does not limit. */
+  set(name: string, rules: readonly string[], isSetting = false): RuleProblem | null {
     return this.change(() => {
       const known = this.byName.get(name);
       const user = this.newUser(name, known?.number ?? this.newNumber());
       if (known !== undefined) user.replace(known.text);
-      return nameError(name) ?? user.apply(rules, this.parts.opensChannels()) ?? [recordOf(user)];
+      const error = nameError(name) ?? user.apply(rules, this.parts.opensChannels());
+      return error ?? (isSetting || this.hasRoomFor(user) ? [recordOf(user)] : NO_ROOM);
     });
   }
 
@@ -211,6 +237,10 @@ export class Users {
 function nameError(name: string): RuleProblem | null {
   if (name === '') return EMPTY_NAME;
   return isOneWord(name) ? null : BAD_NAME;
+}
+
+function heapBytesOf(name: string, rules: readonly string[]): number {
+  return rules.reduce((sum, rule) => sum + RULE_HEAP_BYTES + 2 * rule.length, USER_HEAP_BYTES + name.length);
 }
 
 function recordOf(user: User): LogRecord {

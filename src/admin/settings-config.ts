@@ -16,8 +16,8 @@ export interface ConfigSetContext {
   loading: boolean;
   /** Real path of a directory, relative to `base`; null if it does not exist. */
   directory(base: string, path: string): string | null;
-  /** Applies changes that are already in the store. Returns null, or why that is impossible. */
-  apply(names: readonly string[]): string | null;
+  /** Applies changes that are already in the store. Returns null, or why that is impossible. `undo` is for a failure that shows later. */
+  apply(names: readonly string[], undo: () => void): string | null;
   /** Called at last if the server has to listen elsewhere, or change its workers. `undo` restores all old values: for the case that it cannot. */
   askAcceptor(kind: 'listen' | 'resize', undo: () => void): void;
 }
@@ -157,11 +157,11 @@ function applyAll(
   const applied: SettingName[] = [];
   const undo = (): void => {
     store.change(() => before);
-    for (const done of applied) context.apply([done]);
+    for (const done of applied) context.apply([done], () => {});
   };
   for (const [setting, name] of names) {
     applied.push(setting);
-    const reason = context.apply([setting]);
+    const reason = context.apply([setting], undo);
     if (reason === null) continue;
     undo();
     return failed(name, reason);
@@ -174,6 +174,11 @@ function applyAll(
 /** Does CONFIG SET answer when the server listens elsewhere? */
 export function opensSockets(name: string): boolean {
   return settingByName(name)?.opensSockets === true;
+}
+
+/** True if nothing reads this setting, so that a change has no effect. */
+export function hasNoEffect(name: string): boolean {
+  return settingByName(name)?.implemented !== true;
 }
 
 /** Must logs hide the value of this setting? */

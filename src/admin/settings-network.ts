@@ -47,7 +47,7 @@ export const NETWORK_SETTINGS = [
     'client-output-buffer-limit',
     new OutputLimitsCodec(),
     'normal 0 0 0 slave 268435456 67108864 60 pubsub 33554432 8388608 60',
-    'Limits for unsent replies, for each class of clients. A client is disconnected above the hard limit, or after soft-seconds above the soft limit. 0 = no limit.',
+    'Limits for unsent replies, for each class of clients. A client is disconnected above the hard limit, or after soft-seconds above the soft limit. 0 = no soft limit, and a hard limit of 1 GiB or twice proto-max-bulk-len.',
     { implemented: true },
   ),
   size(

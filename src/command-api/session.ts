@@ -203,7 +203,7 @@ export class Session implements Listener {
   /** The reply of EXEC while elements of it are still missing, because other threads produce them. */
   spliced: SplicedReply | null = null;
   /** Settings changed in the running EXEC. They are applied after it, because that may need all latches. */
-  private changedSettings: string[] = [];
+  private changedSettings: { names: readonly string[]; undo: () => void }[] = [];
   /** Watched keys, and the ticket under which they are registered (src/dispatch/watches.ts). */
   watched: WatchedKey[] = [];
   watchTicket = 0;
@@ -312,20 +312,22 @@ export class Session implements Listener {
     this.server.clients.setQueued(this.record, -1, 0);
   }
 
-  /** CONFIG SET in EXEC calls this instead of ServerControl.settingsChanged. */
-  deferSettings(names: readonly string[]): null {
-    this.changedSettings.push(...names);
+  /** CONFIG SET in EXEC calls this instead of ServerControl.settingsChanged. `undo` restores the old values if the new ones fail. */
+  deferSettings(names: readonly string[], undo: () => void = () => {}): null {
+    this.changedSettings.push({ names, undo });
     return null;
   }
 
   /** After EXEC has released its latches. Errors are logged, because CONFIG SET has already replied. */
   applyDeferredSettings(): void {
     if (this.changedSettings.length === 0) return;
-    const names = this.changedSettings;
-    this.changedSettings = [];
     const { control } = this.server;
-    const problem = control.settingsChanged(names);
-    if (problem !== null) control.log(`CONFIG SET inside MULTI: ${problem}`);
+    for (const { names, undo } of this.changedSettings.splice(0)) {
+      const error = control.settingsChanged(names);
+      if (error === null) continue;
+      undo();
+      control.log(`CONFIG SET inside MULTI: ${error}`);
+    }
   }
 
   /** The connection ends, or RESET: ends MULTI, watches and blocking. */

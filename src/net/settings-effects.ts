@@ -69,6 +69,10 @@ const EFFECTS: Readonly<Record<string, (targets: SettingsTargets) => string | nu
   'cluster-announce-tls-port': listen,
   maxclients: checkClients,
   workers: checkWorkers,
+  'raft-regions': ({ settings, journal }) =>
+    settings.flag('raft') && settings.number('raft-regions') > journal.shards
+      ? `there cannot be more regions than the ${journal.shards} shards`
+      : null,
   appendfsync: applyPolicies,
   'shard-appendfsync': applyPolicies,
   'durability-rule': ({ settings, access, journalMemory }) =>

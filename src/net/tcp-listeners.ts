@@ -227,8 +227,14 @@ export class TcpListeners {
       bind: bind.split(' ').filter(Boolean),
       port: node < 0 ? port : portOfNode(port, node),
       backlog: settings.number('tcp-backlog'),
-      keepAliveSeconds: settings.number('tcp-keepalive'),
+      keepAliveSeconds: 0,
     };
-    return listenTcp(options, (socket) => accept(socket, kind, node), warn);
+    const onSocket = (socket: net.Socket): void => {
+      // The setting is read for each connection, because CONFIG SET changes it while the port stays open.
+      const seconds = settings.number('tcp-keepalive');
+      if (seconds > 0) socket.setKeepAlive(true, seconds * 1000);
+      accept(socket, kind, node);
+    };
+    return listenTcp(options, onSocket, warn);
   }
 }

@@ -22,7 +22,7 @@ export function loadUsers(settings: SettingsStore, users: Users): string | null 
   if (settings.text('aclfile') !== '') return lines.length > 0 ? TWO_SOURCES : loadAclFile(settings, users);
   setDefaultPassword(users, settings.text('requirepass'));
   for (const [name, ...rules] of lines) {
-    const problem = users.set(name, ['reset', ...rules]);
+    const problem = users.set(name, ['reset', ...rules], true);
     if (problem !== null)
       return `Error loading ACL rule '${problem.rule ?? ''}' for the user named '${name}': ${problem.message}`;
   }
@@ -37,7 +37,7 @@ export function protectHistories(settings: SettingsStore, users: Users): string 
 
 /** The setting requirepass is the only password of the default user. '': it needs none. */
 export function setDefaultPassword(users: Users, password: string): void {
-  users.set(DEFAULT_USER, password === '' ? ['nopass'] : ['resetpass', `>${password}`]);
+  users.set(DEFAULT_USER, password === '' ? ['nopass'] : ['resetpass', `>${password}`], true);
 }
 
 /** ACL LOAD. Returns null, or an error text; then no user has changed. */

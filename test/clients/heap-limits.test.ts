@@ -96,6 +96,16 @@ test('a command with too many arguments is a protocol error', async () => {
   expect(String(await client.nextReply())).toBe('-ERR Protocol error: too many arguments\r\n');
 });
 
+test('users have a limit, and deleting one makes room', async () => {
+  const client = await connect();
+  const setUser = (name: string) => client.call('ACL', 'SETUSER', name, ...names(40, 10_000).map((key) => `~${key}`));
+  let users = 0;
+  while (users < 20 && (await setUser(`u${users}`)) === 'OK') users++;
+  expect(await setUser('last')).toEqual(new ReplyError('ERR There is no room for more users'));
+  await client.must('ACL', 'DELUSER', 'u0');
+  expect(await setUser('last')).toBe('OK');
+});
+
 test('a JSON body that would fill the heap is rejected', async () => {
   const { status } = await server.ask('/pipeline', { body: `[${'[],'.repeat(4_000_000)}[]]` });
   expect(status).toBe(413);

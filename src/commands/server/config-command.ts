@@ -1,7 +1,7 @@
 /** CONFIG. */
 import { missingPortError } from '../../admin/listeners.ts';
 import { COUNTER_NAMES, KEPT_COUNTERS } from '../../admin/server-counters.ts';
-import { configGet, configSet, opensSockets } from '../../admin/settings-config.ts';
+import { configGet, configSet, hasNoEffect, opensSockets } from '../../admin/settings-config.ts';
 import { ERR } from '../../command-api/errors.ts';
 import { isLocal } from '../../command-api/local-client.ts';
 import type { Session } from '../../command-api/session.ts';
@@ -9,6 +9,9 @@ import { globMatch } from '../../keyspace/glob.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { usageConflict } from './key-usage-setting.ts';
+
+/** Applying these settings only checks them and needs no latch, so EXEC can reply with the error. */
+const ONLY_CHECKED = ['maxclients', 'workers'];
 
 export function configGetCommand(session: Session, args: Args, reply: ReplyWriter): void {
   const patterns: string[] = [];
@@ -31,11 +34,14 @@ export function configSetCommand(session: Session, args: Args, reply: ReplyWrite
     localClient: isLocal(session),
     loading: loading || asyncLoading,
     directory: (base, path) => control.directory(base, path),
-    apply: (names) => {
+    apply: (names, undo) => {
       // Conflicts are checked here and not with the effects, because a transaction has the effects only after its reply.
       const conflict = missingPortError(settings) ?? usageConflict(settings);
       if (conflict !== null) return conflict;
-      if (session.isExecuting) return session.deferSettings(names);
+      for (const name of names.filter(hasNoEffect))
+        control.log(`CONFIG SET ${name} is accepted, but has no effect in this version`);
+      if (session.isExecuting && !names.every((name) => ONLY_CHECKED.includes(name)))
+        return session.deferSettings(names, undo);
       return control.settingsChanged(names.filter((name) => !opensSockets(name)));
     },
     askAcceptor: (kind, undo) => {
