@@ -5,18 +5,19 @@
  *   that run commands also need something that such a page cannot send without being asked for permission, which this server never gives.
  * - A page can change the address behind its own name to that of this server (DNS rebinding). Then the browser takes the server for a part
  *   of the page's site. This helps only where no password is needed. So without one, the server must be reached by an address, or by a name
- *   that the public DNS does not have.
+ *   for which no stranger can answer. A neighbour in the local network can: for `.local` (mDNS), for a name without a dot (LLMNR, NetBIOS),
+ *   and for `.lan` and `.home.arpa`, where routers enter the names that devices give themselves.
  */
 import type { IncomingHttpHeaders } from 'node:http';
 
 const FOREIGN = 'requests of other web sites are refused';
 const NO_PROOF =
-  'without a token, a request needs the header "Content-Type: application/json": so a foreign web page cannot send it';
+  'a request needs a Bearer token, a password in _token, or the header "Content-Type: application/json": so a foreign web page cannot send it';
 const PUBLIC_NAME =
-  'without a password, the server is only reached by IP address, as localhost, or by a name of the local network';
-const PRIVATE_NAME = /^(\[.*\]|[\d.]+|[^.]+|.*\.(localhost|local|internal|home\.arpa|lan|test|svc))$/;
+  'without a password, the server is only reached by IP address, as localhost, or by a name in .internal, .svc or .test';
+const PRIVATE_NAME = /^(\[.*\]|[\d.]+|localhost|.*\.(localhost|internal|test|svc))$/;
 
-/** Returns why a request is refused, or null. `isOpen`: the default user has no password. */
+/** Returns why a request is refused, or null. `isOpen`: the default user, or the user of the request, has no password. */
 export function findForeign(headers: IncomingHttpHeaders, isOpen: boolean): string | null {
   const { origin, host = '' } = headers;
   const site = headers['sec-fetch-site'];
@@ -30,7 +31,7 @@ export function findForeign(headers: IncomingHttpHeaders, isOpen: boolean): stri
 }
 
 /** Most requests have the same host as the last one. */
-let lastPrivate = '';
+let lastPrivate = 'localhost';
 
 function isPrivate(host: string): boolean {
   if (host === lastPrivate) return true;
@@ -39,9 +40,13 @@ function isPrivate(host: string): boolean {
   return true;
 }
 
-/** For requests that run commands: returns what is missing, or null. `hasToken`: the request names a token, be it right or wrong. */
-export function findUnproven(headers: IncomingHttpHeaders, hasToken: boolean): string | null {
+/**
+ * For requests that run commands: returns what is missing, or null. `hasPasswordInUrl`: the request's `_token` is, or has yet to be shown to
+ * be, a real password. Any page can put some other token into the address of an image.
+ */
+export function findUnproven(headers: IncomingHttpHeaders, hasPasswordInUrl: boolean): string | null {
+  const { authorization } = headers;
   // browsers add Basic credentials by themselves, so they prove nothing
-  if (hasToken || headers['content-type']?.startsWith('application/json') === true) return null;
-  return NO_PROOF;
+  const hasProof = authorization === undefined ? hasPasswordInUrl : /^bearer /i.test(authorization);
+  return hasProof || headers['content-type']?.startsWith('application/json') === true ? null : NO_PROOF;
 }

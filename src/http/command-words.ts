@@ -12,13 +12,22 @@ const REFUSED: ReadonlySet<string> = new Set([
 /** Names are remembered up to this number: clients could send endless ways to write one. */
 const MOST_NAMES = 2000;
 
-/** Undefined: it is not JSON. */
+/** Matches every number that a double might not give back as it was written, and some strings. */
+const INEXACT_NUMBER = /[[,]\s*(-0|-?\d{16}|-?\d{1,15}[.eE])/;
+
+/** Undefined: it is not JSON. A number in an array that might lose digits becomes the string with which it was written. */
 export function parseJson(body: Buffer): unknown {
   try {
-    return JSON.parse(body.toString());
+    const text = body.toString();
+    // A reviver makes parsing several times slower, and most requests need none.
+    return INEXACT_NUMBER.test(text) ? JSON.parse(text, keepDigits) : JSON.parse(text);
   } catch {
     return undefined;
   }
+}
+
+function keepDigits(this: unknown, _name: string, value: unknown, context?: { source: string }): unknown {
+  return typeof value === 'number' && Array.isArray(this) ? context!.source : value;
 }
 
 /** Returns the commands of a batch, or an error. */

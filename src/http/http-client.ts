@@ -1,7 +1,7 @@
 /**
  * The client behind one HTTP connection. It keeps a session with the user of the last request, so that the next one has nothing to set up.
  *
- * HTTP requests are independent of each other. So a request that leaves something behind in the session (SELECT, WATCH, an open MULTI) ends
+ * HTTP requests are independent of each other. So a request that leaves something behind in the session (SELECT, WATCH, an open MULTI, RESET) ends
  * it, and so does another user, or a change of the user's password or rights.
  */
 
@@ -81,7 +81,10 @@ export class HttpClient implements ReplyTaker {
   /** The request has been answered. The next one waits until the system has taken the response, so unread responses do not pile up. */
   finish(response: ServerResponse): void {
     this.taker = null;
-    if (this.connection !== null && !isClean(this.connection.session, this.user)) process.nextTick(this.leave);
+    const { connection } = this;
+    // The next request may begin before the next tick, and must then keep the session that it has opened.
+    if (connection !== null && !isClean(connection.session, this.user))
+      process.nextTick(() => this.connection === connection && this.leave());
     if (response.writableLength > 0) response.once('finish', () => this.answerNext());
     else this.answerNext();
   }
@@ -109,11 +112,12 @@ export class HttpClient implements ReplyTaker {
     return this.worker.server;
   }
 
-  /** True if the session is that of a request with this header or token, and the user has not changed since it began. */
+  /** True if the session is that of a request with this header or token, is as new, and the user has not changed since it began. */
   isEntered(authorization: string): boolean {
     this.worker.server.users.sync();
     const { connection, user } = this;
-    return connection !== null && this.authorization === authorization && user?.passwords === this.passwords;
+    if (connection === null || !isClean(connection.session, user)) return false;
+    return this.authorization === authorization && user?.passwords === this.passwords;
   }
 
   /** Begins a session. Returns null, or the error. `credentials`: those of `authorization`, of which '' stands for the default user. */
@@ -190,6 +194,7 @@ export class HttpClient implements ReplyTaker {
 function isClean(session: Session, user: User | null): boolean {
   return (
     session.user === user &&
+    session.authenticated &&
     session.db === 0 &&
     session.resp === 2 &&
     session.multi === null &&

@@ -66,10 +66,9 @@ export class HttpExchange {
     return this.query.includes('_token=') ? (new URLSearchParams(this.query).get('_token') ?? '') : '';
   }
 
-  /** The request has a token, be it right or wrong. */
-  get hasToken(): boolean {
-    const { authorization } = this.request.headers;
-    return authorization === undefined ? this.queryToken !== '' : /^bearer /i.test(authorization);
+  /** The query has a token, be it right or wrong. */
+  get hasQueryToken(): boolean {
+    return this.queryToken !== '';
   }
 
   /** Makes the session that of the user whom the request names. False: that is not possible, and the response says why. */

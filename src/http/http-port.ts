@@ -8,7 +8,9 @@
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import { HEAP_SHARE, HeapAccount, HeapBudget } from '../../native-free-shm/heap-budget.ts';
+import { mayRun } from '../command-api/permission.ts';
 import type { Session } from '../command-api/session.ts';
+import { Args } from '../resp/args.ts';
 import { findForeign, findUnproven } from './browser-guard.ts';
 import type { HttpWorker } from './command-connection.ts';
 import { HttpClient } from './http-client.ts';
@@ -92,21 +94,27 @@ function isAllowed(exchange: HttpExchange, route: Route): boolean {
     exchange.fail(405, `ERR the method must be ${route.methods.join(' or ')}`);
     return false;
   }
-  const { users, settings } = client.server;
+  const { settings } = client.server;
   if (route.needs === 'nobody' || (route.needs === 'metrics' && settings.flag('http-open-metrics'))) return true;
-  const runsCommands = route.needs === 'commands';
-  const problem =
-    findForeign(request.headers, users.isOpen) ??
-    (runsCommands ? findUnproven(request.headers, exchange.hasToken) : null);
-  if (problem !== null) exchange.fail(403, `ERR ${problem}`);
-  else if (exchange.enter()) {
-    if (runsCommands || mayRunInfo(client.session)) return true;
-    exchange.fail(403, `NOPERM User ${client.session.user.name} has no permissions to run the 'info' command`);
-  }
+  if (!passesGuard(exchange, route, false) || !exchange.enter()) return false;
+  const { session } = client;
+  // Any token is right for a user without a password, so the token has proved nothing.
+  if (session.user.hasNoPassword && !passesGuard(exchange, route, true)) return false;
+  if (route.needs === 'commands' || mayRunInfo(session)) return true;
+  exchange.fail(403, `NOPERM User ${session.user.name} has no permissions to run the 'info' command`);
   return false;
 }
 
+/** Answers with an error and returns false if a foreign web page may have sent the request. `hasNoPassword` concerns its user. */
+function passesGuard(exchange: HttpExchange, route: Route, hasNoPassword: boolean): boolean {
+  const { headers } = exchange.request;
+  const error =
+    findForeign(headers, hasNoPassword || exchange.client.server.users.isOpen) ??
+    (route.needs === 'commands' ? findUnproven(headers, exchange.hasQueryToken && !hasNoPassword) : null);
+  if (error !== null) exchange.fail(403, `ERR ${error}`);
+  return error === null;
+}
+
 function mayRunInfo({ user, server }: Session): boolean {
-  const { id } = server.commands.byId.find(({ fullName }) => fullName === 'info')!;
-  return user.isUnrestricted || user.selectors.some((selector) => selector.allowsCommand(id));
+  return mayRun(user, server.commands.byId.find(({ fullName }) => fullName === 'info')!, Args.of('info'));
 }

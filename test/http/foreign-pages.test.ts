@@ -9,10 +9,28 @@ import { CHROMIUM, launchChromium } from '../dashboard/chromium.ts';
 import { describeWith } from '../server/describe-with.ts';
 import { type HttpServer, HttpServers } from './http-server.ts';
 
+/** The browser resolves these names to this machine. The server trusts only the last one. */
+const NAMES = ['evil.example', 'neighbour.local', 'neighbour', 'db.internal'];
+/** Browsers say where a request comes from (Sec-Fetch-Site) only to some of these. */
+const LOCAL_ADDRESSES = [
+  '127.0.0.1',
+  '[::ffff:127.0.0.1]',
+  '0.0.0.0',
+  '2130706433',
+  '127.1',
+  'localhost',
+  'a.localhost',
+  ...NAMES,
+];
+
 describeWith([CHROMIUM], 'a foreign web page', () => {
   const servers = new HttpServers();
-  /** Serves an empty page under any name. */
-  const site = http.createServer((_, response) => response.setHeader('Content-Type', 'text/html').end('<body></body>'));
+  /** Serves an empty page under any name, and redirects `/?to=address`. */
+  const site = http.createServer((request, response) => {
+    const to = new URL(request.url!, 'http://site').searchParams.get('to');
+    if (to === null) response.setHeader('Content-Type', 'text/html').end('<body></body>');
+    else response.writeHead(307, { Location: to }).end();
+  });
   let server: HttpServer;
   let browser: Browser;
   let page: Page;
@@ -22,7 +40,7 @@ describeWith([CHROMIUM], 'a foreign web page', () => {
     await server.run(['SET', 'secret', 'treasure']);
     await new Promise<void>((resolve) => site.listen(0, '127.0.0.1', resolve));
     // the name leads to this machine, as the owner of a name can have it (DNS rebinding)
-    browser = await launchChromium(['--host-resolver-rules=MAP evil.example 127.0.0.1']);
+    browser = await launchChromium([`--host-resolver-rules=${NAMES.map((name) => `MAP ${name} 127.0.0.1`).join(',')}`]);
     page = await browser.newPage();
   });
   afterAll(async () => {
@@ -64,6 +82,28 @@ describeWith([CHROMIUM], 'a foreign web page', () => {
     await untouched();
   });
 
+  test('puts a token into the address, however that is spelled and also behind a redirect, and nothing runs', async () => {
+    await page.goto(`http://evil.example:${(site.address() as AddressInfo).port}/`);
+    const direct = LOCAL_ADDRESSES.map((host) => `http://${host}:${server.port}/set/pwned:${host}/1?_token=x`);
+    await page.evaluate(
+      async (urls) => {
+        for (const url of urls) {
+          await new Promise((resolve) => Object.assign(new Image(), { onerror: resolve, src: url }));
+          await fetch(url, { mode: 'no-cors', referrerPolicy: 'no-referrer' }).catch(() => {});
+          await fetch(url, { mode: 'no-cors', method: 'POST' }).catch(() => {});
+        }
+      },
+      [...direct, ...direct.map((url) => `/?to=${encodeURIComponent(url)}`)],
+    );
+    await untouched();
+  });
+
+  test('gets nothing run by a link that the user opens from a mail', async () => {
+    for (const host of ['127.0.0.1', '[::ffff:127.0.0.1]', 'db.internal'])
+      expect((await page.goto(`http://${host}:${server.port}/set/pwned/1?_token=x`))?.status()).toBe(403);
+    await untouched();
+  });
+
   test('leads the browser to the server by a link and a form, and nothing runs', async () => {
     const sitePort = (site.address() as AddressInfo).port;
     for (const [method, path, field] of [
@@ -91,8 +131,8 @@ describeWith([CHROMIUM], 'a foreign web page', () => {
     await untouched();
   });
 
-  test('takes the server for its own site by a name that it has bent, and gets nothing', async () => {
-    await page.goto(`http://evil.example:${server.port}/healthz`);
+  test.each(NAMES.slice(0, -1))('takes the server for its own site by the name %s, and gets nothing', async (name) => {
+    await page.goto(`http://${name}:${server.port}/healthz`);
     const got = await page.evaluate(async () => {
       const options = { headers: { Authorization: 'Bearer x', 'Content-Type': 'application/json' } };
       const texts = ['/get/secret', '/set/pwned/1', '/metrics', '/figures'].map(async (path) => {

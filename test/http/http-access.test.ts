@@ -1,5 +1,6 @@
 /** Who may do what over HTTP: users and their rights, foreign web pages, addresses. */
 import { Agent } from 'node:http';
+import { connect } from 'node:net';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { freePort } from '../server/server-process.ts';
 import { waitUntil } from '../server/wait-until.ts';
@@ -76,6 +77,40 @@ describe('with passwords', () => {
     agent.destroy();
   });
 
+  test('a user without a password is guarded although the default user has one', async () => {
+    const admin = await server.process.connect();
+    await admin.must('AUTH', 'secret:word');
+    await admin.must('ACL', 'SETUSER', 'guest', 'on', 'nopass', '+@all');
+    const statusOf = async (path: string, headers: Record<string, string>) =>
+      (await server.ask(path, { headers })).status;
+    expect(await statusOf('/ping?_token=guest:any', {})).toBe(403);
+    for (const path of ['/ping', '/metrics']) {
+      expect(await statusOf(path, { ...bearer('guest:any'), Host: 'evil.example' })).toBe(403);
+      expect(await statusOf(path, bearer('guest:any'))).toBe(200);
+      expect(await statusOf(path, { ...bearer('secret:word'), Host: 'db.example' })).toBe(200);
+    }
+  });
+
+  test('a connection logs in again after RESET', async () => {
+    const request = { headers: bearer('secret:word'), agent: new Agent({ keepAlive: true, maxSockets: 1 }) };
+    expect((await server.ask('/reset', request)).json).toEqual({ result: 'RESET' });
+    expect((await server.ask('/ping', request)).json).toEqual({ result: 'PONG' });
+    request.agent.destroy();
+  });
+
+  test('requests that arrive together see nothing of each other', async () => {
+    const head = 'HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer secret:word\r\n';
+    const socket = connect(server.port, '127.0.0.1');
+    const paths = ['/reset', '/ping', '/auth/reader/r', '/acl/whoami', '/blpop/none/0.01'];
+    socket.write(`${paths.map((path) => `GET ${path} ${head}`).join('\r\n')}Connection: close\r\n\r\n`);
+    const answers = Buffer.concat(await socket.toArray())
+      .toString()
+      .match(/\{.*?\}/g)!;
+    expect(answers.map((answer) => JSON.parse(answer))).toEqual(
+      ['RESET', 'PONG', 'OK', 'default', null].map((result) => ({ result })),
+    );
+  });
+
   test('metrics can be open to everybody', async () => {
     const admin = await server.process.connect();
     await admin.must('AUTH', 'secret:word');
@@ -100,6 +135,9 @@ describe('without a password', () => {
     ['another port of the same host', { ...json, Origin: 'http://127.0.0.1:1' }],
     ['another site by the word of the browser', { ...TOKEN, 'Sec-Fetch-Site': 'cross-site' }],
     ['a name that was bent to this address', { ...TOKEN, ...json, Host: 'evil.example' }],
+    ...['skein', 'skein:8079', 'skein.local', 'SKEIN.LOCAL.', 'skein.lan', 'skein.home.arpa'].map(
+      (Host): [string, Record<string, string>] => [`${Host}, for which a neighbour can answer`, { ...TOKEN, Host }],
+    ),
     ['the same, with a port', { ...TOKEN, ...json, Host: 'evil.example:6379', Origin: 'http://evil.example:6379' }],
   ])('a request from %s runs nothing', async (_, headers) => {
     for (const [path, body] of [
@@ -120,7 +158,14 @@ describe('without a password', () => {
       Host: `127.0.0.1:${server.port}`,
       'X-Forwarded-Host': 'db.example',
     };
-    for (const headers of [own, json, TOKEN, { ...TOKEN, Host: 'localhost:1' }, { ...TOKEN, Host: 'skein' }, proxied])
+    for (const headers of [
+      own,
+      json,
+      TOKEN,
+      { ...TOKEN, Host: 'localhost:1' },
+      { ...TOKEN, Host: 'db.internal' },
+      proxied,
+    ])
       expect((await server.ask('/', { headers, body: ['PING'] })).json).toEqual({ result: 'PONG' });
   });
 

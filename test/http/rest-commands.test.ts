@@ -181,11 +181,10 @@ test.each([
     '/subscribe/words/other',
     ['data: subscribe,words,1\n\ndata: subscribe,other,2\n\n', 'data: message,words,a\ndata: b\n\n'],
   ],
-  ['/psubscribe/w*?_token=any', ['data: psubscribe,w*,1\n\n', 'data: pmessage,w*,words,a\ndata: b\n\n']],
+  ['/psubscribe/w*', ['data: psubscribe,w*,1\n\n', 'data: pmessage,w*,words,a\ndata: b\n\n']],
 ])('%s: events', async (path, [first, then]) => {
   const abort = new AbortController();
-  const headers = path.includes('_token') ? {} : TOKEN;
-  const response = await fetch(server.url + path, { headers, signal: abort.signal });
+  const response = await fetch(server.url + path, { headers: TOKEN, signal: abort.signal });
   expect(response.headers.get('content-type')).toBe('text/event-stream');
   let text = '';
   const reading = (async () => {
@@ -213,4 +212,19 @@ test('HTTP clients are clients of the server', async () => {
     'the end of the client',
     async () => !String(await client.call('CLIENT', 'LIST')).includes(`:${server.port} `),
   );
+});
+
+test.each(['1234567890123456789', '-9007199254740993', '0.10000000000000000001', '1.50', '1e400', '-0', '42'])(
+  'the JSON number %s keeps its digits in every kind of request',
+  async (number) => {
+    const command = `["ECHO", ${number}]`;
+    expect((await server.ask('/', { body: command })).json).toEqual({ result: number });
+    for (const path of ['/pipeline', '/multi-exec'])
+      expect((await server.ask(path, { body: `[${command}]` })).json).toEqual([{ result: number }]);
+  },
+);
+
+test('an integer reply keeps its digits', async () => {
+  const { text } = await server.ask('/', { body: '["INCRBY","digits",1234567890123456789]' });
+  expect(text).toBe('{"result":1234567890123456789}');
 });
