@@ -13,6 +13,10 @@ if (major < 22 || (major === 22 && minor < 12)) {
   process.stderr.write(`Skein needs Node.js 22.12 or later; this is ${process.versions.node}.${hint}\n`);
   process.exit(1);
 }
+// Without a listener this signal opens Node's debugger, through which any local user could run code in the process.
+process.on('SIGUSR1', () => {});
+// The arguments of these programs can have a password, which `ps` would show to every user of the machine.
+if (['cli', 'tune'].includes(process.argv[2])) process.title = `skein ${process.argv[2]}`;
 if (process.argv[2] === 'check') {
   const { runCheck } = await import('../workers/check.ts');
   process.exit(runCheck(process.argv.slice(3)));

@@ -16,6 +16,8 @@ const INSTALLED = join(PROJECT, 'node_modules/.cache/node-versions');
 const FILES = [
   ...['test/clients/blocking.test.ts', 'test/clients/ioredis.test.ts', 'test/clients/scripts.test.ts'],
   ...['test/compat/states-go-round.test.ts', 'test/server/socket-passage.test.ts', 'test/raft/region-splits.test.ts'],
+  // The Unix socket with a mode uses internals of Node.
+  'test/server/local-secrets.test.ts',
 ];
 
 /** Published versions that `engines` allows, ascending. */

@@ -79,6 +79,18 @@ export function parseCommandLine(args: readonly string[]): CommandLine {
   return line;
 }
 
+/** Returns the command line without the values of secret settings, or null if it has none. `args` are without node and the script. */
+export function redactCommandLine(args: readonly string[]): string | null {
+  const { configFile, options } = parseCommandLine(args);
+  const lines = options.split('\n').map((line) => splitWords(line) ?? []);
+  const isSecret = ([name = '']: string[]): boolean => settingByName(name)?.isSecret === true;
+  if (!lines.some(isSecret)) return null;
+  const shown = lines.map((words) =>
+    fromByteString(`--${isSecret(words) ? `${words[0]} (redacted)` : words.join(' ')}`),
+  );
+  return ['skein', configFile, ...shown].filter(Boolean).join(' ');
+}
+
 /** Settings of old versions that Redis still accepts and ignores. */
 const WITHDRAWN = ['list-max-ziplist-entries', 'list-max-ziplist-value', 'lua-replicate-commands'];
 

@@ -13,7 +13,8 @@ export type OpenMode = (typeof OPEN)[keyof typeof OPEN];
 
 /** All calls throw the system's error (see `errnoOf`). Reads and writes may handle fewer bytes than requested: call them in a loop. */
 export interface Files {
-  open(path: string, mode: OpenMode): number;
+  /** A new file gets `permissions` (default 0644), less the umask. */
+  open(path: string, mode: OpenMode, permissions?: number): number;
   close(fd: number): void;
   size(fd: number): number;
   /** Returns the number of bytes read, 0 at the end of the file. */
@@ -26,7 +27,7 @@ export interface Files {
   syncData(fd: number): void;
   /** Makes the entries of a folder durable. */
   syncFolder(path: string): void;
-  /** A file may replace a file; a folder may replace an empty folder. */
+  /** A file may replace a file, and then gets its permissions; a folder may replace an empty folder. */
   rename(from: string, to: string): void;
   /** Does nothing if the file does not exist. */
   remove(path: string): void;
@@ -40,8 +41,8 @@ export interface Files {
 }
 
 export const systemFiles: Files = {
-  open(path, mode) {
-    return fs.openSync(path, mode === OPEN.read ? 'r' : mode === OPEN.update ? 'r+' : 'wx+', 0o644);
+  open(path, mode, permissions = 0o644) {
+    return fs.openSync(path, mode === OPEN.read ? 'r' : mode === OPEN.update ? 'r+' : 'wx+', permissions);
   },
   close(fd) {
     fs.closeSync(fd);
@@ -75,6 +76,7 @@ export const systemFiles: Files = {
     }
   },
   rename(from, to) {
+    inheritPermissions(from, to);
     fs.renameSync(from, to);
   },
   remove(path) {
@@ -93,6 +95,33 @@ export const systemFiles: Files = {
     fs.mkdirSync(path, { recursive: true });
   },
 };
+
+/** The permissions of a new file with passwords or other secrets. */
+export const OWNER_ONLY = 0o600;
+const GROUP_BITS = 0o070;
+
+/** Gives `replacement` the permissions, owner and group of the file at `path`, if there is one. Throws the system's error. */
+export function inheritPermissions(replacement: string, path: string): void {
+  const old = fs.statSync(path, { throwIfNoEntry: false });
+  if (old?.isFile() !== true) return;
+  const own = fs.statSync(replacement);
+  let permissions = old.mode & 0o777;
+  // Only root can give a file away. Others keep it, for they have written its content.
+  if (own.uid !== old.uid) tryChown(replacement, old.uid, -1);
+  // The rights of the old group must not go to another one.
+  if (own.gid !== old.gid && !tryChown(replacement, -1, old.gid)) permissions &= ~GROUP_BITS;
+  if ((own.mode & 0o777) !== permissions) fs.chmodSync(replacement, permissions);
+}
+
+/** Returns false if the system does not allow it. An id of -1 stays as it is. */
+function tryChown(path: string, uid: number, gid: number): boolean {
+  try {
+    fs.chownSync(path, uid, gid);
+    return true;
+  } catch {
+    return false;
+  }
+}
 
 /** For files whose content is durable or not needed: an error changes nothing, because the file number is free in any case. */
 export function closeQuietly(files: Files, fd: number): void {
@@ -172,18 +201,21 @@ export function readWhole(files: Files, path: string): Buffer {
   }
 }
 
-/** Replaces a small file atomically: after a crash there is the old or the new one, complete and durable. */
-export function replaceFile(files: Files, folder: string, name: string, content: Buffer): void {
+/**
+ * Replaces a small file atomically: after a crash there is the old or the new one, complete and durable. It keeps the permissions of the old
+ * one. `permissions` hold while it is written, and afterwards if there was no old one.
+ */
+export function replaceFile(files: Files, folder: string, name: string, content: Buffer, permissions?: number): void {
   const temporary = `${folder}/temp-${name}`;
-  writeSynced(files, temporary, content);
+  writeSynced(files, temporary, content, permissions);
   files.rename(temporary, `${folder}/${name}`);
   files.syncFolder(folder);
 }
 
 /** Creates or replaces a small file and syncs it. Removes it if that fails. */
-export function writeSynced(files: Files, path: string, content: Buffer): void {
+export function writeSynced(files: Files, path: string, content: Buffer, permissions?: number): void {
   files.remove(path);
-  const fd = files.open(path, OPEN.create);
+  const fd = files.open(path, OPEN.create, permissions);
   try {
     writeAllParts(files, fd, [content], 0);
     files.syncData(fd);

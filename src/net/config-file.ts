@@ -4,14 +4,14 @@ import { basename, dirname } from 'node:path';
 import { rewriteConfig } from '../admin/settings-rewrite.ts';
 import type { SettingValues } from '../admin/settings-store.ts';
 import { fileText } from '../admin/settings-words.ts';
-import { replaceFile, systemFiles } from '../env/files.ts';
+import { OWNER_ONLY, replaceFile, systemFiles } from '../env/files.ts';
 
 /** Returns null, or the error reply. */
 export function rewriteConfigFile(path: string, values: SettingValues): string | null {
   if (path === '') return 'ERR The server is running without a config file';
   try {
     const text = rewriteConfig(fileText(readFileSync(path)), values);
-    replaceFile(systemFiles, dirname(path), basename(path), Buffer.from(text, 'latin1'));
+    replaceFile(systemFiles, dirname(path), basename(path), Buffer.from(text, 'latin1'), OWNER_ONLY);
     return null;
   } catch (error) {
     return `ERR Rewriting config file: ${(error as Error).message}`;

@@ -2,6 +2,7 @@
 import { chmodSync } from 'node:fs';
 import net from 'node:net';
 import { systemClock } from '../env/clock.ts';
+import { errnoText } from '../env/files.ts';
 
 /** Gets each new connection, paused and unread. */
 type Accept = (socket: net.Socket) => void;
@@ -38,7 +39,7 @@ export async function listenTcp(options: ListenOptions, accept: Accept, warn: Wa
     );
     try {
       // `*` and `::*` listen side by side
-      await listen(server, { host, port, backlog, ipv6Only: host.includes(':') }, warn);
+      await listen(server, () => server.listen({ host, port, backlog, ipv6Only: host.includes(':') }), warn);
       servers.push(server);
       ({ port } = server.address() as net.AddressInfo);
     } catch (error) {
@@ -54,19 +55,51 @@ export async function listenTcp(options: ListenOptions, accept: Accept, warn: Wa
 /** For workers: connections of Unix sockets cannot be transferred to another thread. `mode` 0: that of the umask. */
 export async function listenUnix(path: string, mode: number, accept: Accept, warn: Warn): Promise<net.Server> {
   const server = net.createServer({ pauseOnConnect: true, allowHalfOpen: true }, accept);
-  await listen(server, { path }, warn);
-  if (mode !== 0) chmodSync(path, mode);
+  await listen(server, () => (mode === 0 ? server.listen({ path }) : listenWithMode(server, path, mode)), warn);
   return server;
 }
 
-function listen(server: net.Server, options: net.ListenOptions, warn: Warn): Promise<void> {
+interface SocketHandle {
+  close(): void;
+}
+
+/** Node's cluster module binds and listens in two steps with these members. The first one returns a negative error number if it fails. */
+interface NetInternals {
+  _createServerHandle(path: string, port: -1, addressType: -1): SocketHandle | number;
+}
+interface ServerInternals {
+  _handle: SocketHandle;
+  _listen2(path: string, port: -1, addressType: -1): void;
+}
+
+/**
+ * Sets the mode of the socket's file between bind and listen: whoever connected before the mode is set would stay connected. Node has no
+ * public call that binds without listening, and a worker cannot change the umask.
+ */
+function listenWithMode(server: net.Server, path: string, mode: number): void {
+  const handle = (net as unknown as NetInternals)._createServerHandle(path, -1, -1);
+  if (typeof handle === 'number') throw new Error(`bind: ${errnoText(handle)}`);
+  try {
+    chmodSync(path, mode);
+  } catch (error) {
+    handle.close();
+    throw error;
+  }
+  const internals = server as unknown as ServerInternals;
+  internals._handle = handle;
+  internals._listen2(path, -1, -1);
+}
+
+/** Calls `begin`, and resolves when `server` listens. */
+function listen(server: net.Server, begin: () => void, warn: Warn): Promise<void> {
   return new Promise((resolve, reject) => {
     server.once('error', reject);
-    server.listen(options, () => {
+    server.once('listening', () => {
       server.off('error', reject);
       logAcceptErrors(server, warn);
       resolve();
     });
+    begin();
   });
 }
 

@@ -4,6 +4,7 @@ import {
   informationWanted,
   type LoadedSettings,
   loadSettings,
+  redactCommandLine,
   SettingsError,
   type SettingsSources,
   USAGE,
@@ -32,6 +33,9 @@ export async function prepareStart(args: readonly string[]): Promise<LoadedSetti
     process.stderr.write(`${refusal}\n`);
     process.exit(1);
   }
+  // The title replaces the arguments that `ps` shows to every user of the machine.
+  const title = redactCommandLine(args);
+  if (title !== null) process.title = title;
   try {
     const loaded = loadSettings(args, SOURCES);
     await checkRenames(loaded);

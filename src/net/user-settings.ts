@@ -6,7 +6,7 @@ import { DEFAULT_USER, type Users } from '../acl/users.ts';
 import { userLines } from '../admin/settings-codec-security.ts';
 import type { SettingsStore } from '../admin/settings-store.ts';
 import { joinWords } from '../admin/settings-words.ts';
-import { replaceFile, systemFiles } from '../env/files.ts';
+import { OWNER_ONLY, replaceFile, systemFiles } from '../env/files.ts';
 
 const TWO_SOURCES =
   'Configuring users in the configuration file and setting an ACL file at the same time is not possible: choose one of them';
@@ -64,7 +64,7 @@ export function saveAclFile(settings: SettingsStore, users: Users): string | nul
     .map((user) => `${aclLine(user)}\n`)
     .join('');
   try {
-    replaceFile(systemFiles, dirname(path), basename(path), Buffer.from(text, 'latin1'));
+    replaceFile(systemFiles, dirname(path), basename(path), Buffer.from(text, 'latin1'), OWNER_ONLY);
     return null;
   } catch (error) {
     return `There was an error trying to save the ACLs: ${(error as Error).message}`;

@@ -26,6 +26,19 @@ export function clusterConflict(settings: SettingsStore): string | null {
   return isPort(busPort(settings)) ? null : 'The port is too high for the default of cluster-port. Set cluster-port.';
 }
 
+/** Returns the warning for a bus that lets strangers in, or null. `addresses` are the IP addresses on which it listens. */
+export function openBusWarning(settings: SettingsStore, addresses: readonly string[]): string | null {
+  if (settings.flag('tls-cluster')) return null;
+  const isLocal = addresses.every((address) => address === '::1' || address.startsWith('127.'));
+  // Whoever has set passwords does not trust the other users of this machine either.
+  const hasPasswords = (['requirepass', 'user', 'aclfile'] as const).some((name) => settings.text(name) !== '');
+  if (isLocal && !hasPasswords) return null;
+  return (
+    `WARNING: The cluster bus (port ${busPort(settings)} of ${addresses.join(', ')}) has no authentication, and passwords do not protect it: ` +
+    'whoever can connect to it can join the cluster and take its slots. Keep that port in a private network, or set tls-cluster yes.'
+  );
+}
+
 /** `openPort`: where the bus listens. It stays when CONFIG SET changes `port`. */
 export function busSettings(settings: SettingsStore, openPort: number): BusSettings {
   return {

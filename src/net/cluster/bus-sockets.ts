@@ -1,5 +1,5 @@
 /** The port of the bus and all its connections. */
-import type { Socket } from 'node:net';
+import type { AddressInfo, Socket } from 'node:net';
 import type { SettingsStore } from '../../admin/settings-store.ts';
 import type { BusEvent, LinkId } from '../../cluster/bus/bus-types.ts';
 import { PACKET_TYPES, type Packet } from '../../cluster/bus/packet.ts';
@@ -8,7 +8,7 @@ import type { BusFigures, LinkReport } from '../../cluster/bus-status.ts';
 import { listenTcp } from '../listener.ts';
 import { listenOptions } from '../raft/node/own-address.ts';
 import { PLAIN_TRANSPORT, transportOf } from '../raft/peers/peer-transport.ts';
-import { isPort } from './bus-settings.ts';
+import { isPort, openBusWarning } from './bus-settings.ts';
 import { PacketSocket, STRANGER_BYTES } from './packet-socket.ts';
 
 /** Strangers must not use up the file descriptors. The oldest goes first, so they cannot keep a node out by waiting. */
@@ -52,11 +52,14 @@ export class BusSockets {
   async listen(port: number): Promise<void> {
     const { owner } = this;
     this.transport = transportOf(owner.settings);
-    await listenTcp(
+    const servers = await listenTcp(
       { ...listenOptions(owner.settings, port), keepAliveSeconds: KEEP_ALIVE_SECONDS },
       (socket) => this.accept(socket),
       (text) => owner.log('warning', text),
     );
+    const addresses = servers.map((server) => (server.address() as AddressInfo).address);
+    const warning = openBusWarning(owner.settings, addresses);
+    if (warning !== null) owner.log('warning', warning);
   }
 
   /** CONFIG SET may have brought new certificates. */

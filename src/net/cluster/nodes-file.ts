@@ -4,6 +4,7 @@ import { open, rename, writeFile } from 'node:fs/promises';
 import { basename, dirname } from 'node:path';
 import type { ClusterConfig } from '../../cluster/bus/bus-types.ts';
 import { formatNodesConf, parseNodesConf } from '../../cluster/bus/nodes-conf.ts';
+import { inheritPermissions } from '../../env/files.ts';
 import { pause } from '../../env/pauses.ts';
 
 const RETRY_MS = 100;
@@ -29,6 +30,7 @@ export async function writeNodesFile(path: string, config: ClusterConfig, isTlsC
 async function replace(path: string, text: string): Promise<void> {
   const temporary = `${dirname(path)}/temp-${basename(path)}`;
   await writeFile(temporary, text, { encoding: 'latin1', flush: true });
+  inheritPermissions(temporary, path);
   await rename(temporary, path);
   // see `systemFiles.syncFolder`
   if (process.platform === 'win32') return;

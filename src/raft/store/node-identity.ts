@@ -1,6 +1,6 @@
 /** The folder of a node, and the file that says who the node is. The file is written as the last step of the first start. */
 
-import { type Files, replaceFile } from '../../env/files.ts';
+import { type Files, OWNER_ONLY, replaceFile } from '../../env/files.ts';
 import { random32, randomHex } from '../../env/random.ts';
 import { UnknownDataError } from '../../persistence/damage.ts';
 import type { NodeId } from '../core/raft-types.ts';
@@ -52,8 +52,9 @@ export function readIdentity(files: Files, folder: string): NodeIdentity | null 
   return identity;
 }
 
+/** The file has the secret of the group, with which one can be any user at any member. */
 export function writeIdentity(files: Files, folder: string, identity: NodeIdentity): void {
-  replaceFile(files, folder, IDENTITY_FILE, checkedJson({ format: FORMAT, ...identity }));
+  replaceFile(files, folder, IDENTITY_FILE, checkedJson({ format: FORMAT, ...identity }), OWNER_ONLY);
 }
 
 export function regionFolder(folder: string, region: number): string {
