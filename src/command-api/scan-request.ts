@@ -1,6 +1,6 @@
 /** The arguments of SCAN, SSCAN, HSCAN and ZSCAN: a cursor, then MATCH and COUNT; TYPE of SCAN, NOVALUES of HSCAN, NOSCORES of ZSCAN. */
 import { GlobPattern } from '../keyspace/glob-pattern.ts';
-import type { Args } from '../resp/args.ts';
+import { type Args, MAX_TEXT_BYTES } from '../resp/args.ts';
 import { digitsValue, parseInteger, parseLong } from '../resp/numbers.ts';
 import { ERR } from './errors.ts';
 
@@ -43,7 +43,7 @@ export class ScanRequest {
       this.cursor = cursor >= 0 ? cursor : 0;
       return null;
     }
-    const match = FORM.exec(args.text(at));
+    const match = args.length(at) > MAX_TEXT_BYTES ? null : FORM.exec(args.text(at));
     const value = match === null ? null : digitsValue(match[2]);
     if (match === null || value === null || value > MAX_CURSOR) return 'ERR invalid cursor';
     // cursors of members have 32 bits; a number would round a 64-bit value and lose the lowest bits

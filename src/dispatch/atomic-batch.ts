@@ -15,7 +15,7 @@
 
 import { type Command, REACH } from '../command-api/command.ts';
 import type { CommandContext } from '../command-api/command-context.ts';
-import { ERR } from '../command-api/errors.ts';
+import { ERR, exceptionError } from '../command-api/errors.ts';
 import type { TransactionMessages } from '../pubsub/transaction-messages.ts';
 import type { Args } from '../resp/args.ts';
 import type { ReplyWriter } from '../resp/reply-writer.ts';
@@ -143,9 +143,9 @@ export class AtomicBatch {
    */
   runNested(command: Command, args: Args, reply: ReplyWriter, db: number, noTouch: boolean): number {
     const { executor, ctx } = this;
-    const shard = executor.router.route(command, args, db);
-    if (shard < SEVERAL_SHARDS) {
-      reply.error(routeError(shard));
+    const error = this.route(command, args, db);
+    if (error !== null) {
+      reply.error(error);
       return DONE;
     }
     if (ctx.hasRegions && ctx.session?.isExecuting === true && !this.staysInRegion(command)) {
@@ -158,6 +158,17 @@ export class AtomicBatch {
     if (this.hasMetLock) reply.error(KEY_IS_MOVING);
     else executor.runCommand(command, args, reply);
     return DONE;
+  }
+
+  /** Finds the shards of a command. Returns null, or the error reply. */
+  private route(command: Command, args: Args, db: number): string | null {
+    try {
+      const shard = this.executor.router.route(command, args, db);
+      return shard < SEVERAL_SHARDS ? routeError(shard) : null;
+    } catch (error) {
+      // Some commands parse their arguments to find their shards. That changes no data, so the batch can go on.
+      return exceptionError(command.fullName, error);
+    }
   }
 
   /** MIGRATE has locked a key in a latched shard. */

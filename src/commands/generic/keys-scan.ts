@@ -57,7 +57,7 @@ function isWanted(ks: Keyspace, h: number, args: Args): boolean {
 
 /** Does the pattern in argument `arg` have a hash tag without wildcards? Only nodes of cluster-ports need to know. */
 export function hasHashTag(ctx: CommandContext, args: Args, arg: number): boolean {
-  return arg !== 0 && ctx.isAtNode && /^[^{]*\{[^}*?[]+\}/.test(args.text(arg));
+  return arg !== 0 && ctx.isAtNode && /^[^{]*\{[^}*?[]+\}/.test(args.textPrefix(arg));
 }
 
 /** The first shard from `shard` on that the command reports, or the number of shards. */

@@ -53,6 +53,13 @@ test('an exception in the gate is an error, and aborts a transaction', () => {
   expect(send('EXEC')).toMatch(/^-EXECABORT/);
 });
 
+test('an exception while EXEC finds the shards of a command is the reply of that command', () => {
+  const { worker, send } = connect();
+  for (const words of [['MULTI'], ['INCR', 'a'], ['INCR', 'b']]) send(...words);
+  vi.spyOn(worker.executor.router, 'route').mockImplementationOnce(bug);
+  expect(send('EXEC')).toBe('*2\r\n-ERR internal error in incr: a bug\r\n:1\r\n');
+});
+
 test('a client that waits for another thread is closed, because the reply may still come', () => {
   const { client, send, breakEcho } = connect();
   const close = vi.spyOn(client.session.peer!, 'close');
@@ -89,11 +96,12 @@ test('a long argument is rejected where a name belongs, and accepted as a value'
   expect(send('SET', 'a', LONG)).toBe('+OK\r\n');
 });
 
-test('long names of scripts are unknown, also under the latches of EXEC', () => {
+test('long names of scripts are unknown and a long cursor is invalid, also under the latches of EXEC', () => {
   const { send } = connect();
   send('MULTI');
   for (const name of ['FCALL', 'EVALSHA']) expect(send(name, LONG, 0)).toBe('+QUEUED\r\n');
-  expect(send('EXEC')).toMatch(/^\*2\r\n-ERR Function not found\r\n-NOSCRIPT/);
+  send('SCAN', LONG);
+  expect(send('EXEC')).toMatch(/^\*3\r\n-ERR Function not found\r\n-NOSCRIPT.*\r\n-ERR invalid cursor/);
 });
 
 test('the check of rights, ACL LOG and the slow log take long arguments', () => {
