@@ -91,7 +91,7 @@ test('a long argument is rejected where a name belongs, and accepted as a value'
   const { send } = connect();
   expect(send('HELLO', 3, LONG)).toBe(TOO_LONG);
   expect(send('AUTH', LONG, 'password')).toBe(TOO_LONG);
-  expect(send('CLIENT', 'SETNAME', LONG)).toBe(TOO_LONG);
+  expect(send('ACL', 'GETUSER', LONG)).toBe(TOO_LONG);
   expect(send('EXPIRE', 'a', 1, LONG)).toBe(TOO_LONG);
   expect(send('SET', 'a', LONG)).toBe('+OK\r\n');
 });
