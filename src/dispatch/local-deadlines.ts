@@ -5,7 +5,7 @@
 import { COUNTER } from '../admin/server-counters.ts';
 import { removeExpiredKey } from '../command-api/expired-keys.ts';
 import type { Keyspace } from '../keyspace/keyspace.ts';
-import { INTEREST, LOADING_BITS, PROCESS, SHARD, STATE, WAIT_BITS } from '../shard/shared-memory.ts';
+import { INTEREST, LOADING_BITS, PROCESS, SHARD, SHARD_F64, STATE, WAIT_BITS } from '../shard/shared-memory.ts';
 import type { Executor } from './executor.ts';
 
 /** A Map holds no more. Other keys stay in memory, hidden, until they are written again. */
@@ -42,10 +42,12 @@ export class LocalDeadlines {
     this.count();
   }
 
-  /** Looks at the next keys, and removes the expired ones. */
-  sweep(nowMs: number): void {
+  /** Looks at the next keys, and removes the expired ones. `clockMs` is the unix time. */
+  sweep(clockMs: number): void {
     this.isBehind = false;
     if (this.deadlines.size === 0) return;
+    // After a step back of the clock, what the old time has expired must go before the shards follow (rule "time per shard").
+    const nowMs = Math.max(clockMs, ...this.executor.f64s.map((f64) => f64[SHARD_F64.newestMs]));
     // a master expires all keys
     if ((this.executor.ctx.process![PROCESS.state] & STATE.replica) === 0) this.deadlines.clear();
     const before = this.deadlines.size;
@@ -74,7 +76,7 @@ export class LocalDeadlines {
     ctx.held[0] = ks.shard;
     ctx.heldCount = 1;
     if (executor.journalLags() || !executor.latching.acquire()) return false;
-    const mayRemove = this.mayRemove(ks);
+    const mayRemove = this.mayRemove(ks) && deadline <= executor.enterShards();
     const h = mayRemove ? ks.find(db, ks.hasher.hash(key, 0, key.length), key, 0, key.length) : 0;
     if (h !== 0 && ks.deadlineOf(h) === deadline) {
       ctx.begin(ctx.args, ctx.reply, db, executor.enterShards(), true);

@@ -17,6 +17,8 @@ import type { ShardTime } from './shard-time.ts';
 const STEPS_PER_SLICE = 32;
 /** Most milliseconds of a tick. */
 const TICK_BUDGET_MS = 1;
+/** The same while a shard is ahead of the clock: its writes wait until all expired keys are deleted. */
+const AHEAD_BUDGET_MS = 10;
 /** An expired key of a hidden slot moves back in the heap by this much, so the keys behind it expire. Its entry keeps the deadline. */
 const HIDDEN_DELAY_MS = 1000;
 
@@ -48,14 +50,16 @@ export class ShardMaintenance {
   /** Maintains the owned and the abandoned shards, and those that are ahead of the clock, at unix time `nowMs`. Returns true if there is more to do at once. */
   tick(nowMs: number): boolean {
     const { latches, owns, isAbandoned, steadyMs, time } = this.parts;
-    const endMs = steadyMs() + TICK_BUDGET_MS;
+    const beganMs = steadyMs();
     let more = false;
     // each tick begins with another shard, because one shard can use up a tick
     const shards = latches.length;
     this.first = (this.first + 1) % shards;
     for (let i = 0; i < shards; i++) {
       const shard = (this.first + i) % shards;
-      if (!owns(shard) && !isAbandoned(shard) && !time.isAhead(shard, nowMs)) continue;
+      const isAhead = time.isAhead(shard, nowMs);
+      if (!isAhead && !owns(shard) && !isAbandoned(shard)) continue;
+      const endMs = beganMs + (isAhead ? AHEAD_BUDGET_MS : TICK_BUDGET_MS);
       let again = true;
       while (again && steadyMs() < endMs) again = this.slice(shard, nowMs);
       more = more || again;
@@ -95,6 +99,11 @@ export class ShardMaintenance {
     const isAhead = time.isAhead(shard);
     // Writes wait for a shard that is ahead, so DEBUG SET-ACTIVE-EXPIRE does not keep its keys.
     const expired = (isAhead || process[PROCESS.expiryPaused] === 0) && this.expire(shard, now);
+    // Everything else can wait until the writes run again.
+    if (isAhead && expired) {
+      latch.release();
+      return true;
+    }
     const ks = ctx.spaces[shard];
     ctx.refreshRules();
     if (isAhead) time.advance(shard, nowMs);

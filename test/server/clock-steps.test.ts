@@ -7,7 +7,7 @@ import { RaftGroup } from '../raft/raft-group.ts';
 import { haveSameDigest, untilShown } from '../replication/info-waits.ts';
 import type { RespClient } from './resp-client.ts';
 import { SKEIN } from './server-command.ts';
-import { type Options, ServerGroup } from './server-process.ts';
+import { freePort, type Options, ServerGroup } from './server-process.ts';
 import { waitUntil } from './wait-until.ts';
 
 const KEYS = Number(process.env['CLOCK_STEP_KEYS'] ?? 10_000);
@@ -84,6 +84,19 @@ test('keys that a wrong clock has expired stay gone, and new keys expire on time
   expect(await again.must('DBSIZE')).toBe(4);
   expect(await again.must('TTL', 'lease')).toBeLessThanOrEqual(600);
 }, 300_000);
+
+test('a writable replica deletes its own keys that a wrong clock has expired', async () => {
+  const clock = new ShiftedClock();
+  const replica = await start(clock, { replicaof: ['127.0.0.1', await freePort()], 'replica-read-only': 'no' });
+  const client = await replica.connect();
+  await client.must('SET', 'own', 'v', 'EX', 600);
+  await client.must('DEBUG', 'SET-ACTIVE-EXPIRE', 0);
+  clock.set(HOUR);
+  expect(await client.must('GET', 'own')).toBeNull();
+  clock.set(0);
+  await client.must('DEBUG', 'SET-ACTIVE-EXPIRE', 1);
+  await waitUntil('the deletion', async () => (await client.must('DBSIZE')) === 0);
+});
 
 test('under Raft the leader deletes what its wrong clock has expired, and keys expire on time after a step of all clocks', async () => {
   const group = new RaftGroup();
