@@ -29,7 +29,7 @@ import type { RecordedScripts } from './recorded-scripts.ts';
 
 const MINUS = 45;
 /** Records that change no data. */
-const IDLE_RECORDS: ReadonlySet<string> = new Set(['ping', 'publish', 'spublish']);
+const IDLE_RECORDS: ReadonlySet<string> = new Set(['ping', 'publish', 'spublish', 'cluster|syncslots']);
 /** Records that later scripts need. */
 const SCRIPT_RECORDS: ReadonlySet<string> = new Set(['script|load', 'script|flush']);
 /** How many failed records are logged one by one. */
@@ -38,7 +38,11 @@ const FAILURES_NAMED = 20;
 const OWN_ERRORS = /^ERR internal error|\btoo long\b/;
 /** The server that wrote the record understood it, so these errors mean that it is newer than this one. */
 const ERRORS_OF_OLDER_SERVERS = /^ERR (syntax error|Bad data format|DUMP payload version)/;
+/** The server that wrote the record had other settings, with which it succeeded. */
+const ERRORS_OF_SETTINGS =
+  /DB index is out of range|not allowed in cluster mode|exceeds maximum allowed size|^ERR bit offset/;
 
+const ADVICE_FOR_SETTINGS = 'Use the settings databases, cluster-enabled and proto-max-bulk-len that the record needs.';
 const ADVICE_FOR_OWN_ERRORS =
   'Redis can load this record, but Skein cannot. Remove the key on the Redis server, and rewrite the file there.';
 const ADVICE_FOR_PANIC = 'With the setting propagation-error-behavior ignore such records are logged and skipped.';
@@ -166,6 +170,8 @@ class RecordLoad {
     if (OWN_ERRORS.test(error)) throw new UnknownDataError(path, offset, `${name}: ${error}`, ADVICE_FOR_OWN_ERRORS);
     if (!isScript && ERRORS_OF_OLDER_SERVERS.test(error))
       throw new UnknownDataError(path, offset, `${name}: ${error}`, ADVICE_FOR_NEWER_FILES);
+    if (!isScript && ERRORS_OF_SETTINGS.test(error))
+      throw new UnknownDataError(path, offset, `${name}: ${error}`, ADVICE_FOR_SETTINGS);
     if (this.failureStops) throw new UnknownDataError(path, offset, `${name}: ${error}`, ADVICE_FOR_PANIC);
     if (this.failed++ < FAILURES_NAMED)
       this.parts.warn(`${path}: the record at byte ${offset} failed: ${name}: ${error}`);

@@ -123,7 +123,7 @@ export function readPairs(
     const { sBuf, sStart, sEnd } = from;
     from.string();
     add(ks, sBuf, sStart, sEnd, from.sBuf, from.sStart, from.sEnd, room);
-    const deadline = isOfValkey ? from.millis() : earliest + span - 1;
+    const deadline = isOfValkey ? Math.min(from.millis(), Number.MAX_SAFE_INTEGER) : earliest + span - 1;
     if (isOfValkey ? deadline !== NO_VALKEY_DEADLINE : span > 0) addDeadline(ks, sBuf, sStart, sEnd, deadline);
   }
 }

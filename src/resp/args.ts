@@ -85,12 +85,16 @@ export class Args {
     return this.buf.toString('latin1', this.starts[i], Math.min(this.ends[i], this.starts[i] + maxBytes));
   }
 
-  /** Compares argument i with a word in lower case. The case of ASCII letters in the argument does not matter. */
+  /**
+   * Compares argument i with a word in lower case. The case of ASCII letters in the argument does not matter. A zero byte ends the argument,
+   * as it does for Redis, which accepts such options and passes them on to its replicas.
+   */
   equalsIgnoreCase(i: number, lowerAscii: string): boolean {
     const start = this.starts[i];
     const length = lowerAscii.length;
-    if (this.ends[i] - start !== length) return false;
     const buf = this.buf;
+    const extra = this.ends[i] - start - length;
+    if (extra < 0 || (extra > 0 && buf[start + length] !== 0)) return false;
     for (let k = 0; k < length; k++) {
       let byte = buf[start + k];
       if (byte >= 65 && byte <= 90) byte |= 32;

@@ -137,6 +137,17 @@ describe('an append-only file of a server before Redis 7', () => {
     await expectRefused(folder, /cannot be loaded at byte 27: SET: ERR syntax error. Let the server that wrote it/);
   });
 
+  test('with a write into a database that is missing here is refused, and not skipped', async () => {
+    const folder = folderWith('appendonly.aof', record('SET', 'a', 1) + record('MOVE', 'a', 20));
+    await expectRefused(folder, /MOVE: ERR DB index is out of range. Use the settings databases/);
+  });
+
+  test('with the records of an atomic slot migration loads without the trimmed keys', async () => {
+    const migration = record('CLUSTER', 'SYNCSLOTS', 'FINISH') + record('TRIMSLOTS', 'RANGES', 1, 0, 8000);
+    const server = await servers.start(skein(folderWith('appendonly.aof', record('MSET', 'a', 1, 'b', 2) + migration)));
+    expect(await (await server.connect()).must('KEYS', '*')).toEqual(['a']);
+  });
+
   async function expectRefused(folder: string, line: RegExp, options: Options = {}): Promise<void> {
     const refused = servers.add(await ServerProcess.spawn(skein(folder, options)));
     expect((await refused.exit()).code).toBe(1);

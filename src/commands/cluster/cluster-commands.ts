@@ -42,6 +42,7 @@ import {
   clusterSlots,
   inCluster,
 } from './cluster-topology.ts';
+import { FLUSHSLOT, SYNCSLOTS, TRIMSLOTS } from './foreign-slot-commands.ts';
 import { MIGRATION_COMMANDS } from './migration-commands.ts';
 import { askNext, replicaReads } from './redirect-options.ts';
 import { countKeysInSlot, getKeysInSlot, keySlot, shardOfSlotArgument } from './slot-keys.ts';
@@ -235,8 +236,11 @@ export const CLUSTER_COMMANDS: CommandSpec[] = [
     ...OF_RAFT,
     ...OF_BUS,
     ...MIGRATION_COMMANDS,
+    FLUSHSLOT,
+    SYNCSLOTS,
     { ...HELP, session: inCluster(HELP.session!) },
   ]),
+  TRIMSLOTS,
   redirectOption('asking', ['fast'], 'Allows the next command on a slot that is being imported.', askNext),
   redirectOption(
     'readonly',

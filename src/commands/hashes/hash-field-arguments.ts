@@ -1,5 +1,6 @@
 /** `FIELDS numfields field …` and the deadlines of fields, with Redis's checks. Each function sends its own error reply. */
 
+import type { CommandContext } from '../../command-api/command-context.ts';
 import { ERR, invalidExpireTime } from '../../command-api/errors.ts';
 import type { Args } from '../../resp/args.ts';
 import { parseLong } from '../../resp/numbers.ts';
@@ -67,6 +68,7 @@ function refuse(reply: ReplyWriter, error: string): 0 {
 
 /** Returns `baseMs` plus argument `at` in units of `unitMs`, a deadline in unix ms; NaN after an error reply. */
 export function fieldDeadline(
+  ctx: CommandContext,
   args: Args,
   at: number,
   name: string,
@@ -85,6 +87,8 @@ export function fieldDeadline(
   }
   const deadline = given * unitMs + baseMs;
   if (deadline <= MAX_FIELD_DEADLINE_MS) return deadline;
+  // Valkey accepts all times of 64 bits. Like those of keys, they are kept up to 2^53 ms.
+  if (ctx.isRecord) return Math.min(deadline, Number.MAX_SAFE_INTEGER);
   reply.error(invalidExpireTime(name));
   return Number.NaN;
 }

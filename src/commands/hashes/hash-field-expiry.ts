@@ -134,7 +134,7 @@ export function expireFields(
   reply: ReplyWriter,
 ): void {
   if (!writeHash(ctx, reply)) return;
-  const deadline = fieldDeadline(args, 2, name, isRelative ? ctx.nowMs : 0, unitMs, reply);
+  const deadline = fieldDeadline(ctx, args, 2, name, isRelative ? ctx.nowMs : 0, unitMs, reply);
   if (Number.isNaN(deadline)) return;
   const block = new FieldBlock();
   const condition = readCondition(args, block, reply);

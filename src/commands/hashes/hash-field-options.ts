@@ -109,7 +109,7 @@ class FieldOptions {
       reply.error('ERR missing expire time');
       return false;
     }
-    const deadline = fieldDeadline(args, i, sets ? 'hsetex' : 'hgetex', isRelative ? ctx.nowMs : 0, unitMs, reply);
+    const deadline = fieldDeadline(ctx, args, i, sets ? 'hsetex' : 'hgetex', isRelative ? ctx.nowMs : 0, unitMs, reply);
     if (Number.isNaN(deadline)) return false;
     // 0 is NO_TIME; a deadline of 1 has passed as well
     this.deadline = Math.max(deadline, 1);

@@ -102,8 +102,10 @@ export function lset(ctx: CommandContext, args: Args, reply: ReplyWriter): void 
   if (!typedWrite(ctx, 1, TYPE_LIST, reply)) return;
   const h = ctx.entry;
   if (h === 0) return reply.error(ERR.NO_SUCH_KEY);
-  const index = longArgument(args, 2, reply);
+  let index = longArgument(args, 2, reply);
   if (Number.isNaN(index)) return;
+  // Redis and Valkey use only the low 32 bits of the index, and pass the command on as it came.
+  if (ctx.isRecord && index !== (index | 0)) index = Number(BigInt.asIntN(32, BigInt(args.text(2))));
   const { ks } = ctx;
   const { lists } = ks.values;
   const count = lists.count(ks.structure(h), ks.encodingOf(h));

@@ -50,7 +50,7 @@ export function msetex(ctx: CommandContext, args: Args, reply: ReplyWriter): voi
   if (!(keys >= 1 && keys <= MOST_KEYS)) return reply.error('ERR invalid numkeys value');
   const end = FIRST_KEY + keys * 2;
   if (end > args.count) return reply.error('ERR wrong number of key-value pairs');
-  if (!options.read(args, end, MSETEX_RULES)) return reply.error(ERR.SYNTAX);
+  if (!options.read(args, end, MSETEX_RULES, ctx.isRecord)) return reply.error(ERR.SYNTAX);
   const { bits } = options;
   let deadline = (bits & OPTION.keepttl) !== 0 ? KEEP_DEADLINE : NO_DEADLINE;
   if (options.hasTime) {

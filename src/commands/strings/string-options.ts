@@ -83,26 +83,34 @@ export class StringOptions {
   /** Argument that IFEQ, IFNE, IFDEQ or IFDNE compares with. */
   comparandArg = 0;
 
-  /** Reads the arguments from `first` on; false: syntax error. */
-  read(args: Args, first: number, rules: readonly OptionRule[]): boolean {
+  /**
+   * Reads the arguments from `first` on; false: syntax error. A record (`isRecord`) may combine options that exclude each other, because
+   * Redis and Valkey accept some such orders. Then the last lifetime counts, and the conditions are dropped: they have held on the master.
+   */
+  read(args: Args, first: number, rules: readonly OptionRule[], isRecord = false): boolean {
+    let dropped = 0;
     this.bits = 0;
     for (let i = first; i < args.count; i++) {
       const found = this.match(args, i, rules);
       if (found === null) return false;
+      const conflicts = this.bits & found.excludes;
+      if (conflicts !== 0 && !isRecord) return false;
+      if ((conflicts & CONDITIONS) !== 0) dropped = CONDITIONS;
+      this.bits &= ~conflicts;
       this.bits |= found.bit;
       if (!found.valued) continue;
       i++;
       if ((found.bit & EXPIRIES) !== 0) this.timeArg = i;
       else this.comparandArg = i;
     }
+    this.bits &= ~dropped;
     return true;
   }
 
   private match(args: Args, i: number, rules: readonly OptionRule[]): OptionRule | null {
     for (const option of rules) {
       if (!args.equalsIgnoreCase(i, option.word)) continue;
-      if ((this.bits & option.excludes) !== 0 || (option.valued && i + 1 === args.count)) return null;
-      return option;
+      return option.valued && i + 1 === args.count ? null : option;
     }
     return null;
   }

@@ -23,7 +23,7 @@ export function set(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
 }
 
 function setWithOptions(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
-  if (!options.read(args, 3, SET_RULES)) return reply.error(ERR.SYNTAX);
+  if (!options.read(args, 3, SET_RULES, ctx.isRecord)) return reply.error(ERR.SYNTAX);
   const { bits } = options;
   let deadline = (bits & OPTION.keepttl) !== 0 ? KEEP_DEADLINE : NO_DEADLINE;
   if (options.hasTime) {

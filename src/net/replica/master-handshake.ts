@@ -4,6 +4,12 @@ import { FAILOVER } from '../../replication/replication-memory.ts';
 import type { StreamLog } from '../../replication/stream-log.ts';
 import { LinkError, type Words } from './master-socket.ts';
 
+/**
+ * Valkey writes its snapshot for the version that a replica names. Without one it uses the format of 7.2, and fails at the first hash whose
+ * fields have an expiry. Redis answers with an error, which does not matter.
+ */
+const VALKEY_VERSION = '9.0.0';
+
 /** The master's answer to PSYNC. */
 export interface SyncStart {
   /** A snapshot follows. */
@@ -37,6 +43,7 @@ function introduction(settings: SettingsStore): Words[] {
   const ip = settings.text('replica-announce-ip');
   if (ip !== '') commands.push(['REPLCONF', 'ip-address', ip]);
   commands.push(['REPLCONF', 'capa', 'eof', 'capa', 'psync2', 'capa', 'skein']);
+  commands.push(['REPLCONF', 'version', VALKEY_VERSION]);
   return commands;
 }
 
