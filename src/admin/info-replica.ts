@@ -24,7 +24,9 @@ export function replicaFields(
   fields.add('slave_repl_offset', head);
   if (state === LINK.syncing) syncFields(figures, secondsSince(figures.inputMs), fields);
   if (!isUp) fields.add('master_link_down_since_seconds', secondsSince(figures.downMs));
-  fields.add('slave_priority', settings.number('replica-priority'));
+  const applyError = replication.applyError.text;
+  if (applyError !== '') fields.add('master_apply_error', applyError);
+  fields.add('slave_priority', applyError === '' ? settings.number('replica-priority') : 0);
   fields.add('slave_read_only', settings.flag('replica-read-only') ? 1 : 0);
   fields.add('replica_announced', settings.flag('replica-announced') ? 1 : 0);
 }

@@ -110,6 +110,7 @@ export interface InfoReplication {
   /** A FAILOVER (src/replication/replication-memory.ts). */
   readonly failover: number;
   readonly link: Pick<LinkState, 'state' | 'figures'>;
+  readonly applyError: { readonly text: string };
   readonly replicas: Pick<ReplicaTable, 'all' | 'countGood'>;
   readonly holdsWrites: boolean;
   readonly shutdownMs: number;

@@ -107,6 +107,20 @@ export const OWN_SETTINGS = [
     "What to do if Redis files next to Skein's data have changed since Skein loaded them: refuse to start, or load them again and set Skein's data aside.",
     { atStart: true, implemented: true },
   ),
+  yesNo(
+    'replica-ignore-apply-errors',
+    'no',
+    "Skip writes of the master that fail here, although the replica's data then differs. no = stop, and refuse to be elected.",
+    { implemented: true },
+  ),
+  integer(
+    'repl-sync-max-backoff',
+    60,
+    0,
+    86400,
+    'Longest wait in seconds after full synchronizations that failed in a row; it doubles with each. 0 = no backoff.',
+    { implemented: true },
+  ),
   size(
     'repl-lag-limit',
     '0',

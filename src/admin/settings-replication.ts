@@ -96,7 +96,7 @@ export const REPLICATION_SETTINGS = [
     'propagation-error-behavior',
     ['ignore', 'panic', 'panic-on-replicas'],
     'ignore',
-    'If a command of the master or of an append-only file from Redis fails: ignore = log it, panic = end the server.',
+    'If a command of the master or of an append-only file from Redis fails: panic = end the server. ignore = log it; see replica-ignore-apply-errors.',
     { implemented: true },
   ),
 ] as const;

@@ -1,8 +1,8 @@
 /** A worker's part in a full synchronization: loads the keys of its shards from the master's snapshot into the hidden databases. */
 
 import { BroadcastPipe } from '../../native-free-shm/broadcast-pipe.ts';
-import type { SyncLoaded, SyncSource } from '../messages/sync-messages.ts';
-import { DamageError } from '../persistence/damage.ts';
+import type { SyncFailure, SyncLoaded, SyncSource } from '../messages/sync-messages.ts';
+import { DamageError, UnknownDataError } from '../persistence/damage.ts';
 import type { SumShare } from '../persistence/rdb-input.ts';
 import {
   type LoadSteps,
@@ -38,9 +38,14 @@ export function* syncLoadSteps(source: SyncSource, given: SyncLoadParts): LoadSt
   } catch (error) {
     const isKnown = error instanceof DamageError || error instanceof NoRoomForFileError;
     if (!isKnown && !(error instanceof Error && 'syscall' in error)) throw error;
-    const cause = error instanceof PipeCutError ? 'cut' : error instanceof EntryTooLargeError ? 'large' : 'other';
-    return { problem: error.message, cause };
+    return { problem: error.message, cause: causeOf(error) };
   }
+}
+
+function causeOf(error: Error): SyncFailure['cause'] {
+  if (error instanceof PipeCutError) return 'cut';
+  if (error instanceof EntryTooLargeError) return 'large';
+  return error instanceof UnknownDataError || error instanceof NoRoomForFileError ? 'unsupported' : 'other';
 }
 
 function* pipeSteps(pipe: BroadcastPipe, parts: SyncLoadParts): LoadSteps<RdbLoaded> {

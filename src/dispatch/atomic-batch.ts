@@ -244,6 +244,15 @@ export class AtomicBatch {
     return journalled;
   }
 
+  /** Ends a batch whose changes have been undone for good. */
+  abandon(): void {
+    const { ctx } = this;
+    this.holdAllLatched();
+    // An undone FLUSHALL or SWAPDB has marked blocked clients as ready, and they must look at their keys before the release.
+    if (ctx.listening !== 0) ctx.listeners!.touched(ctx);
+    this.releaseLatches();
+  }
+
   /** Releases the latches of a batch that changed nothing, or undid its changes. */
   releaseLatches(): void {
     this.ctx.isBatch = false;

@@ -9,6 +9,7 @@ import { INTEREST } from '../shard/shared-memory.ts';
 import { countCall } from './call-statistics.ts';
 import { DONE } from './executor.ts';
 import type { MasterCommandsParts } from './master-commands.ts';
+import type { MasterErrors } from './master-errors.ts';
 import type { PipelineReader } from './pipeline-reader.ts';
 
 /** Commands with longer arguments run alone, because they keep the latches longer. */
@@ -29,15 +30,17 @@ export class MasterBatch {
   lastReplyAt = 0;
   private readonly parts: MasterCommandsParts;
   private readonly pipeline: PipelineReader;
+  private readonly errors: MasterErrors;
 
-  constructor(parts: MasterCommandsParts, pipeline: PipelineReader) {
+  constructor(parts: MasterCommandsParts, pipeline: PipelineReader, errors: MasterErrors) {
+    this.errors = errors;
     this.parts = parts;
     this.pipeline = pipeline;
   }
 
   /**
    * Runs commands of the pipeline from place `from` on, which begins at buf[start]. Returns the place of the next one; `from`: that command
-   * must run alone. The batch ends behind a command that fails.
+   * must run alone. The batch ends behind a command that fails, and the stream before it if the replica stops there.
    */
   run(from: number, buf: Buffer, start: number): number {
     const { executor, transactions, reply, log, session } = this.parts;
@@ -51,7 +54,8 @@ export class MasterBatch {
       this.step(commands[i]!, args[i]);
       countCall(session.server, commands[i++]!, reply, mark, false);
     } while (i < to && reply.buf[mark] !== MINUS && !executor.large.active && executor.isStateUnchanged());
-    log.passOn(buf, start, ends[i - 1], session.db);
+    const applied = this.errors.isFatal(commands[i - 1]!, mark) ? i - 1 : i;
+    if (applied > from) log.passOn(buf, start, ends[applied - 1], session.db);
     transactions.atomicBatch.releaseLatches();
     if (executor.large.active) executor.finishLarge(reply, mark, commands[i - 1]!);
     executor.ctx.counters[COUNTER.commandsProcessed] += i - from;

@@ -11,7 +11,6 @@
  * Invariant 3: as in EXEC, no command waits, and all see the same time.
  */
 
-import { UndoLog } from '../../native-free-shm/undo-log.ts';
 import { COUNTER } from '../admin/server-counters.ts';
 import type { Command } from '../command-api/command.ts';
 import { ALLOWED, findDryRunDenial } from '../command-api/permission.ts';
@@ -28,6 +27,7 @@ import { scriptSha } from '../scripting/script-sha.ts';
 import { RUNS } from '../scripting/script-store.ts';
 import { BUSY_BITS } from '../shard/shared-memory.ts';
 import { type AtomicBatch, NEED_MORE } from './atomic-batch.ts';
+import { BatchUndo } from './batch-undo.ts';
 import { countCall } from './call-statistics.ts';
 import { runNestedSessionCommand } from './command-failures.ts';
 import type { CommandTiming } from './command-timing.ts';
@@ -104,8 +104,7 @@ export class Scripts implements ScriptHost {
   private readonly facts: GateFacts;
   private readonly counters: Float64Array;
   private readonly timing: CommandTiming;
-  private readonly undoLogs: readonly UndoLog[];
-  private readonly oldRoots: readonly Int32Array[];
+  private readonly batchUndo: BatchUndo;
   /** Scripts that use keys which they do not declare: they run with all latches. */
   private readonly undeclared = new Set<string>();
   private readonly recentNames = new RecentNames();
@@ -151,9 +150,7 @@ export class Scripts implements ScriptHost {
     this.counters = parts.counters;
     this.timing = parts.timing;
     this.recentKeys = new RecentKeys(parts.executor.router);
-    const { spaces } = parts.executor.ctx;
-    this.undoLogs = spaces.map((ks) => new UndoLog(ks.arena));
-    this.oldRoots = spaces.map((ks) => new Int32Array(ks.roots.length));
+    this.batchUndo = new BatchUndo(parts.executor.ctx, parts.atomicBatch);
   }
 
   /** As Transactions.run, for a script command. */
@@ -180,13 +177,13 @@ export class Scripts implements ScriptHost {
     const hasAllLatches = atomicBatch.latchedCount === ctx.spaces.length;
     this.undoable = !hasAllLatches || mayMeetLock;
     atomicBatch.hasMetLock = false;
-    if (this.undoable) for (let i = 0; i < atomicBatch.latchedCount; i++) this.capture(atomicBatch.latched[i]);
+    if (this.undoable) this.batchUndo.begin();
     const mark = reply.mark();
     const changes = ctx.counters[COUNTER.changes];
     this.execute(session, called, args, reply);
     if (this.restart) {
       reply.rewind(mark);
-      this.undo();
+      this.batchUndo.undo();
       ctx.counters[COUNTER.changes] = changes;
       if (hasAllLatches || atomicBatch.hasMetLock) return atomicBatch.waitForLocks();
       atomicBatch.releaseLatches();
@@ -195,7 +192,7 @@ export class Scripts implements ScriptHost {
       // retry with all latches
       return this.run(session, command, args, reply, waits, priority);
     }
-    if (this.undoable) for (let i = 0; i < atomicBatch.latchedCount; i++) this.undoLogs[atomicBatch.latched[i]].keep();
+    if (this.undoable) this.batchUndo.keep();
     modes?.finish(reply, mark);
     if (atomicBatch.end(reply, command, mark)) executor.batch.written.add(mark);
     session.applyDeferredSettings();
@@ -215,7 +212,7 @@ export class Scripts implements ScriptHost {
     const { atomicBatch, undeclared } = this;
     atomicBatch.beginCollecting();
     if (undeclared.size > 0 && undeclared.has(called.name)) {
-      for (let shard = 0; shard < this.undoLogs.length; shard++) atomicBatch.collectShard(shard);
+      for (let shard = 0; shard < this.executor.ctx.spaces.length; shard++) atomicBatch.collectShard(shard);
       return;
     }
     // without declared keys it begins without a latch: many such scripts use no key
@@ -467,7 +464,8 @@ export class Scripts implements ScriptHost {
     let flags = command.flagBits & (FLAG.write | FLAG.denyoom);
     // after its first write a script is not stopped for lack of memory
     if (called.ignoresMemory || this.wrote) flags &= ~FLAG.denyoom;
-    if (flags === 0) return null;
+    // A script of the master has run there already, so nothing refuses its writes.
+    if (flags === 0 || this.executor.ctx.obeysMaster) return null;
     const { ctx, memory } = this.executor;
     const refusal = refuseByFlags(flags | FLAG.stale, this.facts, this.stateBits());
     if (refusal !== null || (flags & FLAG.denyoom) === 0 || ctx.memoryRules === null) return refusal;
@@ -518,20 +516,7 @@ export class Scripts implements ScriptHost {
   // ---- undo
 
   private capture(shard: number): void {
-    if (!this.undoable) return;
-    this.undoLogs[shard].begin();
-    this.oldRoots[shard].set(this.executor.ctx.spaces[shard].roots);
-  }
-
-  private undo(): void {
-    const { atomicBatch, executor } = this;
-    const { ctx } = executor;
-    for (let i = 0; i < atomicBatch.latchedCount; i++) {
-      const shard = atomicBatch.latched[i];
-      this.undoLogs[shard].undo();
-      ctx.spaces[shard].roots.set(this.oldRoots[shard]);
-    }
-    ctx.discardEffects();
+    if (this.undoable) this.batchUndo.capture(shard);
   }
 
   /** From now on the script begins with all latches. */

@@ -41,6 +41,15 @@ export function execRefused(refusal: string): string {
   return `EXECABORT Transaction discarded because of: ${refusal.replace(/^ERR /, '')}`;
 }
 
+/** Lets an EXEC end at a command and take back the commands before it. All methods are called under the latches. */
+export interface TransactionGuard {
+  begin(transaction: Transaction): void;
+  /** Judges the command whose reply begins at `replyAt`. After false `undo` follows, else at the end `keep`. */
+  accepts(command: Command, replyAt: number): boolean;
+  keep(): void;
+  undo(): void;
+}
+
 /** A place in the reply of EXEC whose answer comes later. */
 interface Gap {
   readonly position: number;
@@ -153,9 +162,15 @@ export class Transactions {
 
   /**
    * Runs EXEC. DONE: the reply is in the buffer, or `session.spliced` completes it. BUSY and GATE as in `Executor.execute`. `waits` and
-   * `priority` as in `AtomicBatch.latchCollected`.
+   * `priority` as in `AtomicBatch.latchCollected`. A transaction that its `guard` undoes has no reply.
    */
-  run(session: Session, exec: Command, waits: boolean, priority: boolean): number {
+  run(
+    session: Session,
+    exec: Command,
+    waits: boolean,
+    priority: boolean,
+    guard: TransactionGuard | null = null,
+  ): number {
     const { executor, atomicBatch, reply, watches } = this;
     const transaction = session.multi!;
     if (transaction.aborted) {
@@ -180,8 +195,10 @@ export class Transactions {
       reply.nullArray();
       modes?.finish(reply, mark);
       atomicBatch.end(reply, exec, mark);
+    } else if (!this.runAll(session, transaction, guard)) {
+      reply.rewind(mark);
+      atomicBatch.abandon();
     } else {
-      this.runAll(session, transaction);
       modes?.finish(reply, mark, this.gaps.length === 0);
       if (!atomicBatch.end(reply, exec, mark)) this.changed.length = 0;
       session.applyDeferredSettings();
@@ -201,7 +218,8 @@ export class Transactions {
     atomicBatch.collectMarked(transaction.shards);
   }
 
-  private runAll(session: Session, transaction: Transaction): void {
+  /** Returns false if the guard has undone the transaction. */
+  private runAll(session: Session, transaction: Transaction, guard: TransactionGuard | null): boolean {
     const { executor, reply } = this;
     const { args } = this;
     const { commands } = transaction;
@@ -212,7 +230,9 @@ export class Transactions {
     executor.ctx.isBatch = commands.length > 1 || session.hasMode;
     executor.ctx.session = session;
     reply.array(commands.length);
-    for (let i = 0; i < commands.length; i++) {
+    guard?.begin(transaction);
+    let isAccepted = true;
+    for (let i = 0; i < commands.length && isAccepted; i++) {
       session.parked = false;
       const start = reply.pos;
       at = transaction.load(at, args);
@@ -222,12 +242,16 @@ export class Transactions {
       if (session.parked && reply.pos === start)
         this.gaps.push({ position: start, isOfMigrate: commands[i].fullName === 'migrate', answer: null });
       if (hasRun && this.hasChanged(commands[i])) this.changed.push(i);
+      isAccepted = guard === null || guard.accepts(commands[i], start);
     }
+    if (isAccepted) guard?.keep();
+    else guard!.undo();
     session.parked = parked;
     session.isExecuting = false;
     // do not keep long arguments in memory
     args.buf = NO_BYTES;
     args.shrink(0);
+    return isAccepted;
   }
 
   /** Does the reply of the last command acknowledge a change? Not if it hands out data, as LPOP does. */

@@ -28,6 +28,10 @@ export interface ServerSettings {
   'session-timeout'?: number;
   /** What to do if Redis files next to Skein's data have changed since Skein loaded them: refuse to start, or load them again and set Skein's data aside. Default: refuse. */
   'changed-redis-files'?: 'refuse' | 'load';
+  /** Skip writes of the master that fail here, although the replica's data then differs. no = stop, and refuse to be elected. Default: no. */
+  'replica-ignore-apply-errors'?: boolean | 'yes' | 'no';
+  /** Longest wait in seconds after full synchronizations that failed in a row; it doubles with each. 0 = no backoff. Default: 60. */
+  'repl-sync-max-backoff'?: number;
   /** Writes wait while a replica is more than this behind. Keep it below client-output-buffer-limit for replicas. 0 = writes never wait. Default: 0. */
   'repl-lag-limit'?: number | string;
   /** Memory for old versions of data that changes while a snapshot is written. While it is full, writes wait. CLIENT SNAPSHOT may use as much again; beyond it the oldest snapshot ends. 0 = 30% of the data, at least 64mb. Default: 0. */
@@ -284,7 +288,7 @@ export interface ServerSettings {
   'repl-diskless-sync-max-replicas'?: number;
   /** Load snapshots from the master without writing them to disk. Default: disabled. */
   'repl-diskless-load'?: 'disabled' | 'on-empty-db' | 'swapdb';
-  /** If a command of the master or of an append-only file from Redis fails: ignore = log it, panic = end the server. Default: ignore. */
+  /** If a command of the master or of an append-only file from Redis fails: panic = end the server. ignore = log it; see replica-ignore-apply-errors. Default: ignore. */
   'propagation-error-behavior'?: 'ignore' | 'panic' | 'panic-on-replicas';
   /** Address that clients and other nodes get for this server. Not set = the one to which they have connected. Default: none. */
   'cluster-announce-ip'?: string;

@@ -21,8 +21,11 @@ export interface SyncOrder {
 
 export interface SyncFailure {
   problem: string;
-  /** `cut`: the transfer was broken off. `large`: only a file can bring this snapshot. */
-  cause: 'cut' | 'large' | 'other';
+  /**
+   * `cut`: the transfer was broken off. `large`: only a file can bring this snapshot. `unsupported`: the snapshot is sound, but has data that
+   * this server does not know or has no room for.
+   */
+  cause: 'cut' | 'large' | 'unsupported' | 'other';
 }
 
 /** Worker `part` is one of `of` that load (data-set/load-shares.ts). */

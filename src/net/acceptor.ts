@@ -56,6 +56,7 @@ import { ShardBalancer } from './pool/shard-balancer.ts';
 import { WorkerPool } from './pool/worker-pool.ts';
 import { createProcessMemory, type ProcessMemory } from './process-memory.ts';
 import type { RaftNode } from './raft/node/raft-node.ts';
+import { restoreApplyError } from './replica/apply-errors.ts';
 import { resumeHistory, saveHistory } from './replica/history-restart.ts';
 import { ReplicaRole } from './replica/replica-role.ts';
 import { Rest } from './rest.ts';
@@ -287,6 +288,7 @@ export class Acceptor {
     switchMemoryRules(access, settings.text('memory-rule'));
     await this.raft?.start(this);
     await this.replicaWatch.countGoodReplicas(host.clock.monotonicMs());
+    restoreApplyError(settings, this.stream, this.log);
     await underAllLatchesSoon(access, () => {
       resumeHistory(this);
       setHistoryRules(access.process, settings.text('history-rule'), 0);
@@ -295,7 +297,7 @@ export class Acceptor {
     await this.cluster?.start();
     patience.close();
     newConnections.acceptAll();
-    if (settings.text('replicaof') !== '') await this.role.follow();
+    if (settings.text('replicaof') !== '' || this.stream.applyError.exists) await this.role.follow();
     shutdown.noteServing();
     const { inService: workers, ofShard: shards } = access.owners;
     log.line('notice', `${workers} workers, ${shards.length} shards, port ${mainPort(settings)}, PID: ${process.pid}`);

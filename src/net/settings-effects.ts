@@ -95,6 +95,7 @@ const EFFECTS: Readonly<Record<string, (targets: SettingsTargets) => string | nu
   },
   'replica-read-only': replicate,
   'replica-serve-stale-data': replicate,
+  'replica-ignore-apply-errors': replicate,
   'feed-backlog-size': ({ settings, access, stream }) => {
     if ((access.stateBits() & STATE.loading) !== 0) return 'the data set is being loaded';
     underAllLatches(access, () => switchFeed(settings, access, stream));

@@ -10,6 +10,7 @@
  */
 import type { ChainWords } from '../../native-free-shm/block-chain.ts';
 import { sharedBytes, wordsOf } from '../../native-free-shm/shared-bytes.ts';
+import { APPLY_ERROR_BYTES } from './apply-error.ts';
 import { createMarksMemory } from './stream-marks.ts';
 
 const BLOCK_BYTES = 256 * 1024;
@@ -39,6 +40,8 @@ export interface ReplicationMemory {
   control: SharedArrayBuffer;
   /** See link-state.ts. */
   link: SharedArrayBuffer;
+  /** See apply-error.ts. */
+  applyError: SharedArrayBuffer;
   segments: SharedArrayBuffer[];
   /** See stream-marks.ts. */
   marks: SharedArrayBuffer;
@@ -57,6 +60,7 @@ export function createReplicationMemory(workers: number, id: string, mostBytes =
   const memory = {
     control,
     link: sharedBytes(LINK_BYTES),
+    applyError: sharedBytes(APPLY_ERROR_BYTES),
     segments,
     marks: createMarksMemory(bytes),
     blockBytes: BLOCK_BYTES,

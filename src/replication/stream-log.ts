@@ -12,6 +12,7 @@
 
 import { ChainAppender, ChainReader, resetChain } from '../../native-free-shm/block-chain.ts';
 import { lockWord, raiseWord, unlockWord } from '../../native-free-shm/word-lock.ts';
+import { ApplyError } from './apply-error.ts';
 import { LinkState } from './link-state.ts';
 import { OwedBytes } from './owed-bytes.ts';
 import { REPLICA_STATE, type ReplicaPlace, ReplicaTable } from './replica-table.ts';
@@ -47,6 +48,7 @@ export class StreamLog extends ChainAppender {
   lagLimitBytes = 0;
   readonly owed = new OwedBytes();
   readonly link: LinkState;
+  readonly applyError: ApplyError;
 
   constructor(memory: ReplicationMemory, ringWorker: (worker: number) => void) {
     const words = new StreamWords(memory);
@@ -54,6 +56,7 @@ export class StreamLog extends ChainAppender {
     this.words = words;
     this.memory = memory;
     this.link = new LinkState(memory.link);
+    this.applyError = new ApplyError(memory.applyError);
     this.reader = new ChainReader(memory.segments, memory, words);
     this.replicas = new ReplicaTable(memory);
     this.marks = new StreamMarks(memory.marks);
@@ -183,12 +186,17 @@ export class StreamLog extends ChainAppender {
     return this.words.i32[this.words.follows] !== 0;
   }
 
-  /** Appends `owed`, if there is something. */
+  /** This server is a replica that cannot apply its master's data (rule "a replica that differs says so"). */
+  get isStopped(): boolean {
+    return this.follows && this.applyError.exists;
+  }
+
+  /** Appends `owed`, if there is something and it has been applied. */
   putOwed(): void {
     const { buf, start, end, client } = this.owed;
     if (buf === null) return;
     this.owed.clear();
-    this.passOn(buf, start, end, client.db);
+    if (!client.hasFailed) this.passOn(buf, start, end, client.db);
   }
 
   /** Appends whole commands of the master. `db`: its database behind them. */

@@ -122,6 +122,8 @@ export SKEIN_MAIN=$PWD/src/main.ts
 [[ -n ${SERVER_UNDER_TEST:-} ]] || SKEIN_MAIN=$(node test/server/server-bundle.ts)
 # with the default, one worker would serve all clients of a test; SUITE_ROUTING=slot runs that
 [[ -n ${SERVER_UNDER_TEST:-} ]] || printf '\nconnection-routing %s\n' "${SUITE_ROUTING:-even}" >>"$copy/tests/assets/default.conf"
+# Tests of replication break off many full syncs in a row, and expect a replica to go on behind a command that fails.
+[[ -n ${SERVER_UNDER_TEST:-} ]] || printf 'repl-sync-max-backoff 0\nreplica-ignore-apply-errors yes\n' >>"$copy/tests/assets/default.conf"
 server=${SERVER_UNDER_TEST:-node $SKEIN_MAIN}
 counts=(0 0 0)
 last_counts() { [[ $(tail -n 1 "$1") =~ ^([0-9]+)\ passed,\ ([0-9]+)\ failed,\ ([0-9]+)\ skipped$ ]]; }

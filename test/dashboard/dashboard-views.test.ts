@@ -1,6 +1,7 @@
 /** Each view of the dashboard, as an operator uses it. */
 import type { Page } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
+import { ScriptedMaster, snapshotOf } from '../replication/scripted-master.ts';
 import { describeWith } from '../server/describe-with.ts';
 import type { RespClient } from '../server/resp-client.ts';
 import { waitUntil } from '../server/wait-until.ts';
@@ -38,6 +39,15 @@ describeWith([CHROMIUM], 'the dashboard', () => {
     expect(await page.getByRole('region', { name: 'Shards' }).getByRole('row').count()).toBe(3);
     expect(await page.getByRole('region', { name: 'Busiest commands' }).textContent()).toContain('SET');
     expect(await page.getByRole('region', { name: 'Persistence' }).textContent()).toContain('Journal on');
+  });
+
+  test('says why a replica has stopped', async () => {
+    const master = await new ScriptedMaster().listen();
+    const replica = await tests.startServer({ options: { replicaof: master.address } });
+    (await (await master.next()).fullSync(snapshotOf({}))).send([['ARSET', 'array', 0, 'x']]);
+    master.close();
+    const page = await tests.open(`${replica.address}#/overview`);
+    await page.getByText(/This replica is not ready.*ARSET/).waitFor();
   });
 
   test('finds hot keys, big keys and slow commands with their clients', async () => {

@@ -152,8 +152,11 @@ test('no command of the master runs after CLIENT KILL', async () => {
   expect(await client.call('EXISTS', 'late')).toBe(0);
 });
 
-test('commands that fail are logged and counted, or end the server by propagation-error-behavior', async () => {
-  const { link, client, replica } = await group.start({}, snapshotOf({ text: 'x' }));
+test('commands that fail are skipped and counted on request, or end the server by propagation-error-behavior', async () => {
+  const { link, client, replica } = await group.start(
+    { 'replica-ignore-apply-errors': 'yes' },
+    snapshotOf({ text: 'x' }),
+  );
   const failing: Command[] = [['NOSUCH'], ['SET', 'a'], ['INCR', 'n'], ['INCR', 'text'], ['INCR', 'n']];
   await link.apply(...failing, ['MULTI'], ...failing, ['EXEC'], ['BLPOP', 'empty', 0]);
   expect(await client.call('GET', 'n')).toBe('4');

@@ -94,7 +94,7 @@ test.each([
   ['swapdb', 'no'],
   ['disabled', 'yes'],
 ])('%s with appendonly %s has the old data after damaged snapshots', async (mode, appendonly) => {
-  let { client, link } = await group.start({ 'repl-diskless-load': mode, appendonly }, OLD);
+  let { client, link } = await group.start({ 'repl-diskless-load': mode, appendonly, 'repl-sync-max-backoff': 0 }, OLD);
   const changed = (from: string, to: string): Buffer => Buffer.from(NEW.toString('latin1').replace(from, to), 'latin1');
   link = await reconnected(link);
   for (const damaged of [

@@ -35,7 +35,7 @@ export interface Election {
 export class BusState {
   settings: BusSettings;
   readonly random: () => number;
-  facts: LocalFacts = { offset: 0, masterSilenceMs: Infinity, isStuck: false };
+  facts: LocalFacts = { offset: 0, masterSilenceMs: Infinity, isStuck: false, hasApplyError: false };
   /** Of the present step. */
   outputs: BusOutput[] = [];
 

@@ -72,6 +72,8 @@ export interface LocalFacts {
   masterSilenceMs: number;
   /** A worker is stuck. The node then sends nothing, so the others replace it. */
   isStuck: boolean;
+  /** The replica cannot apply its master's data. It must not replace that master, however the failover is asked for. */
+  hasApplyError: boolean;
 }
 
 /** The caller checks the syntax: numbers, addresses, slots within 0..16383. Node ids are as the client wrote them. */

@@ -16,7 +16,7 @@ const LOG_EVERY_MS = 60_000;
 
 export function runElection(state: BusState): void {
   const { master } = state.myself;
-  if (master === null || state.facts.isStuck) return;
+  if (master === null || state.facts.isStuck || state.facts.hasApplyError) return;
   const isForced = isManualFailoverReady(state);
   if ((!isForced && !mayReplace(state, master)) || master.claimed.length === 0) return;
 

@@ -12,6 +12,7 @@ import type { ReplyWriter } from '../../resp/reply-writer.ts';
 const TOO_MANY = 'ERR there are too many replicas';
 const MOST_PORT = 65535;
 const NO_LINK = "NOMASTERLINK Can't SYNC while not connected with my master";
+const STOPPED = "NOMASTERLINK Can't SYNC while I cannot apply the data of my master";
 const FAILING_OVER = "NOMASTERLINK Can't SYNC while failing over";
 const FROM_MASTER = "ERR A master can't SYNC on the link to its replica";
 const WITH_RAFT = 'ERR A Raft group has no replicas. Add a node with raft-join';
@@ -34,6 +35,7 @@ function becomeMaster({ server }: Session, id: string): string | null {
   const { replication, settings, control } = server;
   if (server.bus) return 'ERR PSYNC FAILOVER not allowed in cluster mode.';
   if (!replication.follows) return "ERR PSYNC FAILOVER can't be sent to a master.";
+  if (replication.isStopped) return `ERR PSYNC FAILOVER refused: ${replication.applyError.text}`;
   if (id !== replication.id) return 'ERR PSYNC FAILOVER replid must match my replid.';
   settings.change(() => new Map([['replicaof', '']]));
   control.settingsChanged(['replicaof']);
@@ -55,6 +57,7 @@ function synchronize(session: Session, wish: SyncWish | null, reply: ReplyWriter
   const options = optionsOf(session);
   if (replication.failover !== FAILOVER.none) return reply.error(FAILING_OVER);
   if (replication.follows && replication.link.state !== LINK.connected) return reply.error(NO_LINK);
+  if (replication.isStopped) return reply.error(STOPPED);
   if (options.content !== 'all' && !options.isRdbOnly) return reply.error(FILTERED);
   if (!control.feed(session, options, wish)) reply.error(TOO_MANY);
 }
@@ -95,6 +98,9 @@ function setOption(options: ReplicaOptions, name: string, value: string): string
       options.takesMarkedEnd ||= word === 'eof';
       options.takesNewId ||= word === 'psync2';
       options.isSkein ||= word === 'skein';
+      return null;
+    case 'version':
+      // Replicas of Valkey and Skein name it. Only `capa skein` chooses the form of the snapshot here.
       return null;
     case 'rdb-only':
       if (value !== '0' && value !== '1') return 'ERR value is out of range, value must between 0 and 1';

@@ -94,12 +94,14 @@ function ServerState({ state: { now, problem } }: { state: LiveState }) {
   );
 }
 
-/** Says why figures are missing or old. A refused INFO concerns only the overview. */
-function Problem({ state: { problem }, view }: { state: LiveState; view: View }) {
+/** Says why figures or data are missing or old. A refused INFO concerns only the overview. */
+function Problem({ state: { now, problem }, view }: { state: LiveState; view: View }) {
   const isRefusal = problem instanceof CommandError;
   const isShown = problem !== null && (!isRefusal || view === 'overview');
+  const applyError = now?.info.text('master_apply_error');
   return (
     <div class="banner" role="status">
+      {applyError ? <p>This replica is not ready. Replication has stopped: {applyError}</p> : null}
       {isShown ? <p>{isRefusal ? refusalText(problem) : `${problem.message} Trying again …`}</p> : null}
     </div>
   );

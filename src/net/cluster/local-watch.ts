@@ -53,8 +53,11 @@ export class LocalWatch {
     this.checkThreads(steadyMs, isLoading);
     // the final snapshot may take minutes, and a replica can serve meanwhile
     const isStuck = this.isStuck || (bits & STATE.shuttingDown) !== 0;
-    if (this.group === null) return { isStuck, offset: this.stream.headNow(), masterSilenceMs: 0 };
-    return { isStuck, ...(isLoading || !this.hasDataOfMaster() ? NO_DATA : this.replicaFacts()) };
+    const hasApplyError = this.stream.isStopped;
+    if (this.group === null) return { isStuck, hasApplyError, offset: this.stream.headNow(), masterSilenceMs: 0 };
+    // With offset 0, a stopped replica does not delay the election of the others.
+    const hasData = !isLoading && this.hasDataOfMaster() && !hasApplyError;
+    return { isStuck, hasApplyError, ...(hasData ? this.replicaFacts() : NO_DATA) };
   }
 
   private checkThreads(steadyMs: number, isLoading: boolean): void {
@@ -84,7 +87,7 @@ export class LocalWatch {
     return stream.follows && this.move === null && !stream.link.isDataDropped;
   }
 
-  private replicaFacts(): Omit<LocalFacts, 'isStuck'> {
+  private replicaFacts(): Pick<LocalFacts, 'offset' | 'masterSilenceMs'> {
     const { link } = this.stream;
     const { state } = link;
     const { inputMs, downMs } = link.figures();

@@ -192,6 +192,7 @@ export class ReplicaFeed implements ReplicaFeedLink {
 
   private check(peer: Peer): void {
     if (this.isOfOldHistory()) this.drop('the stream has a new id');
+    else if (this.parts.log.isStopped) this.drop('this server cannot apply the data of its own master');
     else if (this.snapshot !== null && this.snapshot.problem !== '') this.drop(this.snapshot.problem);
     else if (this.phase !== 'stream' || peer.unsentBytes > 0) this.checkLag();
     else this.behindSinceMs = 0;

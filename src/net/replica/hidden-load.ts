@@ -11,7 +11,6 @@ import type { Acceptor } from '../acceptor.ts';
 
 /** Returns when no worker loads any more. */
 export async function loadHidden(acceptor: Acceptor, source: SyncSource): Promise<SyncLoaded> {
-  const { shared } = acceptor.memory;
   const of = loadingWorkers(acceptor.access);
   // the pipe has a place for each worker that could run
   if (typeof source !== 'string') new BroadcastPipe(source).removeAll(of);
@@ -25,12 +24,26 @@ export async function loadHidden(acceptor: Acceptor, source: SyncSource): Promis
       parts.map((part) => part.loaded),
       acceptor.log,
     );
-    if (loaded.streamDb < shared.databases) return { loaded, libraries: parts[0].libraries };
-    return { problem: `the master uses database ${loaded.streamDb}, which this server does not have`, cause: 'other' };
+    const db = missingDatabase(acceptor, loaded.streamDb);
+    if (db < 0) return { loaded, libraries: parts[0].libraries };
+    return {
+      problem: `the master uses database ${db}, which this server does not have`,
+      cause: 'unsupported',
+    };
   } catch (error) {
     if (!(error instanceof DamageError)) throw error;
     return { problem: error.message, cause: 'other' };
   }
+}
+
+/** Returns a database that the snapshot uses and clients cannot select, or -1. A cluster of Valkey can have several, this one only one. */
+function missingDatabase({ access, settings, memory }: Acceptor, streamDb: number): number {
+  const { databases } = memory.shared;
+  if (streamDb >= databases) return streamDb;
+  if (!settings.flag('cluster-enabled')) return -1;
+  // No thread changes the hidden databases now, so they can be counted without latches.
+  for (let db = 1; db < databases; db++) if (access.spaces.some((ks) => ks.count(databases + db) > 0)) return db;
+  return -1;
 }
 
 async function loadBy(acceptor: Acceptor, source: SyncSource, share: LoadShare): Promise<SyncLoaded> {

@@ -4,9 +4,11 @@ import { COUNTER } from '../../admin/server-counters.ts';
 import { areSynced } from '../../command-api/journal-stamps.ts';
 import { Session } from '../../command-api/session.ts';
 import { MasterCommands, STOP } from '../../dispatch/master-commands.ts';
+import type { MasterError } from '../../dispatch/master-errors.ts';
 import { addressText, socketFd } from '../socket-adoption.ts';
 import { SyncedOffset } from '../synced-offset.ts';
 import type { WorkerThread } from '../worker-thread.ts';
+import type { ApplyErrors } from './apply-errors.ts';
 import { LinkError, type MasterSocket } from './master-socket.ts';
 
 /** Commands run for this long before other clients get their turn. */
@@ -18,6 +20,7 @@ export class MasterClient {
   private readonly session: Session;
   private readonly commands: MasterCommands;
   private readonly synced: SyncedOffset;
+  private readonly applyErrors: ApplyErrors;
   private readonly resume: () => void;
   /** Offset of the first byte of the input. */
   private offset: number;
@@ -27,18 +30,20 @@ export class MasterClient {
   private toldSynced = -1;
 
   /** `resume`: has `apply` called again. */
-  constructor(worker: WorkerThread, socket: MasterSocket, resume: () => void) {
-    const { executor, dispatcher, evictor, reply, replication: log, access } = worker;
+  constructor(worker: WorkerThread, socket: MasterSocket, applyErrors: ApplyErrors, resume: () => void) {
+    const { executor, dispatcher, scripting, evictor, reply, replication: log, access } = worker;
     this.worker = worker;
     this.socket = socket;
+    this.applyErrors = applyErrors;
     this.resume = resume;
     this.offset = log.headNow();
     this.synced = new SyncedOffset(-1, (stamps) => areSynced(worker.durability.journals, stamps));
     const session = (this.session = openSession(worker, socket));
     this.commands = new MasterCommands({
-      ...{ executor, transactions: dispatcher.transactions, scripts: dispatcher.scripts, evictor, reply, log, session },
+      ...{ executor, transactions: dispatcher.transactions, scripting, evictor, reply, log, session },
       stateBits: () => access.stateBits(),
-      failed: (name, error) => reportFailure(worker, name, error),
+      ignoresErrors: () => applyErrors.areIgnored,
+      failed: (error) => this.reportFailure(error),
       askedForAck: () => {
         this.asked = log.headNow();
         this.acknowledge();
@@ -50,15 +55,29 @@ export class MasterClient {
     return this.worker.clientRecords.killWanted(this.session.record);
   }
 
+  /** A write has failed. Only a new connection can bring it again. */
+  get hasStopped(): boolean {
+    return this.commands.stop === STOP.failed;
+  }
+
   /** Runs commands that have come. True: it needs more input. `turnMs`: how long it may take. Throws LinkError. */
   apply(turnMs = TURN_MS): boolean {
     const { socket, worker } = this;
     worker.replication.link.noteRead(this.offset + socket.bytes);
+    if (this.hasStopped) this.discardInput();
     const mayRun = socket.bytes > 0 && this.spentMs < turnMs && !this.isKilled && !this.waitsForDisk();
     if (!mayRun) this.commands.leavePriority();
     const needsMore = mayRun && this.runTurn(turnMs);
     if (this.asked > this.toldSynced) this.reportSynced();
-    return needsMore;
+    return needsMore || this.hasStopped;
+  }
+
+  /** Unread input would fill the master's memory until it closes the connection, and then it would make a snapshot for nothing. */
+  private discardInput(): void {
+    const { socket } = this;
+    this.offset += socket.bytes;
+    socket.frameBytes = 0;
+    socket.use(socket.bytes);
   }
 
   /** After a failed fsync nothing may change until all data is in new files (rule "a failed fsync is final"). */
@@ -77,7 +96,12 @@ export class MasterClient {
     socket.frameBytes = commands.reader.needBytes;
     this.offset += bytes;
     if (bytes > 0) this.endBatch();
-    if (commands.stop === STOP.malformed) throw new LinkError(commands.reader.error);
+    if (this.hasStopped) this.acknowledge();
+    else if (bytes > 0) this.applyErrors.noteApplied(worker.replication.headNow());
+    if (commands.stop === STOP.malformed) {
+      this.applyErrors.report(`the stream of the master cannot be read: ${commands.reader.error}`);
+      throw new LinkError(commands.reader.error);
+    }
     // one iteration of the event loop brings many reads, so their times add up
     this.spentMs += clock.steadyMs() - beganMs;
     if (this.spentMs >= turnMs || commands.stop === STOP.time) worker.host.soon(this.nextTurn);
@@ -121,20 +145,29 @@ export class MasterClient {
     return journals.every((journal) => journal.enabled) ? this.synced.update(applied, journals) : -1;
   }
 
+  /** Clients of a writable replica can cause such errors, so propagation-error-behavior never ends that one. */
+  private reportFailure({ name, error, isFatal }: MasterError): void {
+    const { control, settings, counters } = this.worker;
+    const text = `The command '${name}' of the master has failed: ${error}`;
+    counters[COUNTER.failedMasterCommands]++;
+    control.logAt('warning', `== CRITICAL == ${text}`);
+    if (isFatal) this.applyErrors.report(`the command '${name}' of the master has failed: ${error}`);
+    if (settings.text('propagation-error-behavior') !== 'ignore' && settings.flag('replica-read-only'))
+      control.die(new Error(`${text} (propagation-error-behavior)`));
+  }
+
   close(): void {
     this.commands.close();
     this.worker.clientRecords.close(this.session.record);
   }
 }
 
-function openSession({ server, replication }: WorkerThread, { socket }: MasterSocket): Session {
+function openSession({ server }: WorkerThread, { socket }: MasterSocket): Session {
   const session = new Session(server, server.clients.nextId());
   const addr = (session.addr = addressText(socket.remoteAddress, socket.remotePort));
   const laddr = (session.laddr = addressText(socket.localAddress, socket.localPort));
   session.user = server.users.server;
   session.authenticated = true;
-  // the master sends no SELECT where it continues
-  session.db = Math.max(replication.database, 0);
   session.record = server.clients.open({
     id: session.id,
     addr,
@@ -145,13 +178,4 @@ function openSession({ server, replication }: WorkerThread, { socket }: MasterSo
   if (session.record < 0) throw new LinkError('there are too many clients');
   server.clients.setFlag(session.record, CLIENT_FLAG.master, true);
   return session;
-}
-
-/** The setting propagation-error-behavior. On a writable replica, clients can cause such errors. */
-function reportFailure({ control, settings, counters }: WorkerThread, name: string, error: string): void {
-  const text = `The command '${name}' of the master has failed, so the data may differ: ${error}`;
-  counters[COUNTER.failedMasterCommands]++;
-  control.logAt('warning', `== CRITICAL == ${text}`);
-  if (settings.text('propagation-error-behavior') !== 'ignore' && settings.flag('replica-read-only'))
-    control.die(new Error(`${text} (propagation-error-behavior)`));
 }

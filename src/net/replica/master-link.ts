@@ -5,12 +5,15 @@
  *      ▲                  └─ +FULLRESYNC ─► header ─► snapshot ─► loading ──────┘  │
  *      └───────── at once if a working connection was lost, else a second later ◄──┘
  *
+ * Each full sync costs the master a snapshot, so the wait doubles with each one that fails in a row.
+ *
  * Invariant: there is no new connection while the acceptor loads a snapshot, because the place to continue from is not known yet.
  */
 import type { Timer } from '../../env/host.ts';
 import type { SyncFailure, SyncSource } from '../../messages/sync-messages.ts';
 import { FAILOVER, LINK } from '../../replication/replication-memory.ts';
 import type { WorkerThread } from '../worker-thread.ts';
+import { ApplyErrors } from './apply-errors.ts';
 import { MasterClient } from './master-client.ts';
 import { type Handshake, handshake, type SyncStart } from './master-handshake.ts';
 import { LinkError, MasterSocket } from './master-socket.ts';
@@ -38,12 +41,17 @@ const SHOWN: Readonly<Record<Phase['name'], number>> = {
 export class MasterLink {
   private readonly worker: WorkerThread;
   private readonly targets: SnapshotTargets;
+  private readonly applyErrors: ApplyErrors;
   /** As the setting replicaof. */
   private master = '';
   private socket: MasterSocket | null = null;
   private phase: Phase = { name: 'down' };
   private retry: Timer | undefined;
   private quickRetries = 0;
+  /** The number of full syncs that have begun since this master's data was last complete here. */
+  private fullSyncs = 0;
+  /** The last connection has begun a full sync. */
+  private hasCostSnapshot = false;
   /** Counted, not measured: while this thread stands still, the master is not silent. */
   private silentSeconds = 0;
   private isLoading = false;
@@ -53,15 +61,22 @@ export class MasterLink {
   constructor(worker: WorkerThread) {
     this.worker = worker;
     this.targets = new SnapshotTargets(worker);
+    this.applyErrors = new ApplyErrors(worker);
     worker.host.atExit(() => this.socket?.close());
   }
 
-  /** The setting replicaof may have changed. */
+  /** The setting replicaof, or one that belongs to it, may have changed. */
   follow(): void {
     const { settings, replication } = this.worker;
     const master = replication.follows ? settings.text('replicaof') : '';
-    if (master === this.master && replication.link.state !== LINK.none) return;
+    this.applyErrors.followSettings();
+    if (master === this.master && replication.link.state !== LINK.none) {
+      const goesOn = this.phase.name === 'online' && this.phase.client.hasStopped && this.applyErrors.areIgnored;
+      if (goesOn) this.fail('the replica asks for the skipped part of the stream again', true);
+      return;
+    }
     this.master = master;
+    this.fullSyncs = 0;
     this.isHandedOver = false;
     this.disconnect();
     if (master === '') return replication.link.noteDown(0);
@@ -94,6 +109,7 @@ export class MasterLink {
     this.attempt(() => {
       control.log(`Connecting to MASTER ${this.master.replace(' ', ':')}`);
       this.silentSeconds = 0;
+      this.hasCostSnapshot = false;
       this.enter({ name: 'connecting' });
       this.socket = new MasterSocket(this.worker, this.master, {
         connected: () => {
@@ -143,9 +159,19 @@ export class MasterLink {
   }
 
   private reconnect(atOnce: boolean): void {
+    const { host, control } = this.worker;
+    const backoffMs = this.backoffMs();
     this.retry?.close();
-    if (atOnce && ++this.quickRetries <= MOST_QUICK_RETRIES) this.connect();
-    else this.retry = this.worker.host.after(RETRY_MS, () => this.connect());
+    if (backoffMs > 0)
+      control.log(`${this.fullSyncs} full syncs have failed. The next attempt is in ${backoffMs / 1000} s`);
+    if (backoffMs === 0 && atOnce && ++this.quickRetries <= MOST_QUICK_RETRIES) this.connect();
+    else this.retry = host.after(Math.max(backoffMs, RETRY_MS), () => this.connect());
+  }
+
+  /** One failure may be chance. An attempt that did not reach the master has cost it nothing, and is repeated as usual. */
+  private backoffMs(): number {
+    if (!this.hasCostSnapshot || this.fullSyncs < 2) return 0;
+    return Math.min(RETRY_MS * 2 ** (this.fullSyncs - 1), this.worker.settings.number('repl-sync-max-backoff') * 1000);
   }
 
   // ---- input
@@ -186,6 +212,8 @@ export class MasterLink {
     if (start.isFull) {
       control.log(`Full resync from master: ${start.id}:${start.offset}`);
       replication.link.noteSync(0, 0);
+      this.fullSyncs++;
+      this.hasCostSnapshot = true;
       return this.enter({ name: 'header', start });
     }
     control.log('Successful partial resynchronization with master.');
@@ -212,15 +240,23 @@ export class MasterLink {
     this.isLoading = false;
     this.silentSeconds = 0;
     this.targets.needsFile = failure?.cause === 'large';
-    if (failure === null) this.worker.control.log('MASTER <-> REPLICA sync: Finished with success');
-    if (this.socket === null) return this.reconnect(failure?.cause !== 'other');
-    if (failure !== null) return this.fail(failure.problem, failure.cause !== 'other');
+    if (failure === null) {
+      this.worker.control.log('MASTER <-> REPLICA sync: Finished with success');
+      this.applyErrors.end('a full sync has succeeded');
+      this.fullSyncs = 0;
+    } else if (failure.cause === 'unsupported' && this.worker.replication.follows) {
+      this.applyErrors.report(`the snapshot of the master cannot be loaded: ${failure.problem}`);
+    }
+    const retriesAtOnce = failure === null || failure.cause === 'cut' || failure.cause === 'large';
+    if (this.socket === null) return this.reconnect(retriesAtOnce);
+    if (failure !== null) return this.fail(failure.problem, retriesAtOnce);
     this.attempt(() => this.goOnline());
     this.continue();
   }
 
   private goOnline(): void {
-    const client = new MasterClient(this.worker, this.socket!, () => this.continue());
+    const client = new MasterClient(this.worker, this.socket!, this.applyErrors, () => this.continue());
+    this.fullSyncs = 0;
     this.enter({ name: 'online', client });
     client.acknowledge();
   }

@@ -31,6 +31,6 @@ export function adoptHistory(access: ShardAccess, stream: StreamLog, place: Stre
 
 /** replica-serve-stale-data. Called when the setting, the role or the connection to the master has changed. */
 export function refuseStaleReads(settings: SettingsStore, access: ShardAccess, stream: StreamLog): void {
-  const isStale = stream.follows && stream.link.state !== LINK.connected;
+  const isStale = stream.isStopped || (stream.follows && stream.link.state !== LINK.connected);
   access.setState(STATE.stale, isStale && !settings.flag('replica-serve-stale-data'));
 }

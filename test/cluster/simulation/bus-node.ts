@@ -127,7 +127,10 @@ export class BusNode {
     if (this.backlog === null) {
       if (this.following !== null) this.replicate(this.following);
       const masterSilenceMs = time.nowMs - this.masterHeardAt;
-      this.take({ type: 'tick', facts: { offset: this.offset, masterSilenceMs, isStuck: this.isStuck } });
+      this.take({
+        type: 'tick',
+        facts: { offset: this.offset, masterSilenceMs, isStuck: this.isStuck, hasApplyError: false },
+      });
       if (this.takesWrites) this.offset++;
     }
     this.later(tickDelayMs(this.state) + 5 * time.random(), this.tick);
