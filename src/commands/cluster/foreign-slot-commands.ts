@@ -6,7 +6,17 @@ import type { CommandContext } from '../../command-api/command-context.ts';
 import { ERR } from '../../command-api/errors.ts';
 import type { Session } from '../../command-api/session.ts';
 import type { CommandSpec } from '../../command-api/spec.ts';
-import { block, commandFamily, integer, oneOf, optional, several, text, token } from '../../command-api/spec-parts.ts';
+import {
+  block,
+  commandFamily,
+  integer,
+  NONDETERMINISTIC,
+  oneOf,
+  optional,
+  several,
+  text,
+  token,
+} from '../../command-api/spec-parts.ts';
 import type { Keyspace } from '../../keyspace/keyspace.ts';
 import { SLOTS, slotOf } from '../../keyspace/slot.ts';
 import type { Args } from '../../resp/args.ts';
@@ -111,18 +121,33 @@ export const TRIMSLOTS = commandFamily('server')('trimslots', '8.4.0', -5, ['wri
   run: trimSlots,
 });
 
-export const FLUSHSLOT = commandFamily('cluster')('flushslot', '9.0.0', -3, ['write', 'admin'], [], {
-  ...DETAILS,
-  summary: 'Internal: a Valkey master has its replicas delete the keys of a slot.',
-  complexity: COMPLEXITY,
-  arguments: [integer('slot'), optional(oneOf('flush-type', token('ASYNC'), token('SYNC')))],
-  run: flushSlot,
-});
+export const FLUSHSLOT = commandFamily('cluster')(
+  'flushslot',
+  '9.0.0',
+  -3,
+  ['write', 'admin', 'no_async_loading'],
+  [],
+  {
+    ...DETAILS,
+    summary: 'Internal: a Valkey master has its replicas delete the keys of a slot.',
+    complexity: COMPLEXITY,
+    arguments: [integer('slot'), optional(oneOf('flush-type', token('ASYNC'), token('SYNC')))],
+    run: flushSlot,
+  },
+);
 
-export const SYNCSLOTS = commandFamily('cluster')('syncslots', '8.4.0', -3, ['admin', 'stale'], [], {
-  summary: 'Internal: a master of Redis or Valkey tells its replicas about a slot migration.',
-  complexity: 'O(1)',
-  docFlags: ['syscmd'],
-  arguments: [several(text('argument'))],
-  session: syncSlots,
-});
+export const SYNCSLOTS = commandFamily('cluster')(
+  'syncslots',
+  '8.4.0',
+  -3,
+  ['admin', 'stale', 'no_async_loading'],
+  [],
+  {
+    tips: NONDETERMINISTIC,
+    summary: 'Internal: a master of Redis or Valkey tells its replicas about a slot migration.',
+    complexity: 'O(1)',
+    docFlags: ['syscmd'],
+    arguments: [several(text('argument'))],
+    session: syncSlots,
+  },
+);
