@@ -58,7 +58,7 @@ export interface ServerSettings {
   'protected-mode'?: boolean | 'yes' | 'no';
   /** Maximum number of client connections. Default: 10000. */
   maxclients?: number;
-  /** Limits for unsent replies, for each class of clients. A client is disconnected above the hard limit, or after soft-seconds above the soft limit. 0 = no limit. Default: normal 0 0 0 slave 268435456 67108864 60 pubsub 33554432 8388608 60. */
+  /** Limits for unsent replies, for each class of clients. A client is disconnected above the hard limit, or after soft-seconds above the soft limit. 0 = no soft limit, and a hard limit of 1 GiB or twice proto-max-bulk-len. Default: normal 0 0 0 slave 268435456 67108864 60 pubsub 33554432 8388608 60. */
   'client-output-buffer-limit'?: string | readonly string[];
   /** Maximum size of unprocessed input. Clients with more are disconnected. Default: 1073741824. */
   'client-query-buffer-limit'?: number | string;

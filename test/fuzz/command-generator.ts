@@ -11,6 +11,8 @@ import { ODD_KEYS, type Payloads, PREFIXES, samplesOf, TAGS, TYPES, typeOfGroup,
 export const LEFT_OUT: Readonly<Record<string, string>> = {
   migrate: 'It connects to the host that it is given. Its record is a DEL.',
   'debug|populate': 'The table does not describe its arguments. Its records are SETs.',
+  trimslots: 'Only a master can send it. Its records are DELs.',
+  'cluster|flushslot': 'Only a master can send it. Its records are DELs.',
 };
 
 const mayWrite = ({ spec }: Command): boolean => spec.flags.includes('write') || spec.flags.includes('may_replicate');
