@@ -15,7 +15,7 @@ const CONTROL_ROUNDS = Number(process.env['FAULT_ROUNDS'] ?? 4);
 const ROUND_MS = 20_000;
 
 const SCRIPTS = 'src/dispatch/scripts.ts';
-const TAKE_BACK = 'this.undoLogs[shard].undo();\n      ctx.spaces[shard].roots.set(this.oldRoots[shard]);';
+const TAKE_BACK = 'this.logs[shard].undo();\n      ctx.spaces[shard].roots.set(this.oldRoots[shard]);';
 const BEFORE_A_CALL =
   'const command = (known as Command | null | undefined) ?? this.executor.commands.lookup(args);\n    const refusal = this.refuse(command, args) ?? this.refuseBySlot(command!, args);';
 
@@ -34,9 +34,9 @@ const RELEASED_BETWEEN_CALLS: Plant[] = [
 const ONE_SHARD_NOT_UNDONE: Plant[] = [
   SLOW,
   {
-    file: SCRIPTS,
+    file: 'src/dispatch/batch-undo.ts',
     text: TAKE_BACK,
-    replacement: `if (i === 0) { this.undoLogs[shard].keep(); continue; } ${TAKE_BACK}`,
+    replacement: `if (i === 0) { this.logs[shard].keep(); continue; } ${TAKE_BACK}`,
   },
 ];
 const ONE_BLOCK_NOT_UNDONE: Plant[] = [
