@@ -14,7 +14,7 @@
 import type { Arena } from '../../native-free-shm/arena.ts';
 import type { Keyspace } from '../keyspace/keyspace.ts';
 import type { Args } from '../resp/args.ts';
-import type { ReplyWriter } from '../resp/reply-writer.ts';
+import { bulkBytes, type ReplyWriter } from '../resp/reply-writer.ts';
 
 /** Private blocks of one command, and the argument in each. Handle 0: it has become a value of a key. */
 export interface PrivateBlocks {
@@ -72,6 +72,13 @@ export class LargeValues {
   /** Number of values that the reply waits for. */
   get pinned(): number {
     return this.outCount;
+  }
+
+  /** By how many bytes the end of the reply will move when the values are inserted. */
+  get insertedBytes(): number {
+    let bytes = 0;
+    for (let i = 0; i < this.outCount; i++) bytes += bulkBytes(this.outEnds[i] - this.outStarts[i]);
+    return bytes;
   }
 
   /** Unpins all but the first `kept` values, because an error replaces the rest of the reply. */
@@ -145,13 +152,16 @@ export class LargeValues {
     this.active = this.outCount !== 0;
   }
 
-  /** After the latches are released: completes the reply and unpins all blocks. Throws if there is no memory for the reply. */
-  finish(reply: ReplyWriter): void {
+  /**
+   * After the latches are released: completes the reply and unpins its blocks. The first `kept` values belong to another reply, and stay.
+   * Throws if there is no memory for the reply.
+   */
+  finish(reply: ReplyWriter, kept = 0): void {
     this.dropPrivates();
     try {
-      reply.insertBulks(this.outCount, this.outPlaces, this.outSources, this.outStarts, this.outEnds);
+      reply.insertBulks(this.outCount, this.outPlaces, this.outSources, this.outStarts, this.outEnds, kept);
     } finally {
-      this.dropReplies();
+      this.dropReplies(kept);
     }
   }
 }

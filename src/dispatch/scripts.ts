@@ -408,6 +408,8 @@ export class Scripts implements ScriptHost {
     if (ctx.reads !== null && ctx.reads.readerWorker >= 0 && (command.flagBits & FLAG.readonly) !== 0)
       this.reads = true;
     if (command.firstKey > 0 && command.firstKey < args.count) this.recentKeys.locate(args, command.firstKey);
+    // Inside EXEC, the replies of earlier commands may still wait for their long values.
+    const { pinned } = executor.large;
     let outcome = atomicBatch.runNested(command, args, reply, session.db, session.noTouch);
     if (outcome === NEED_MORE) {
       if (!this.latchMore(ctx.held, ctx.heldCount)) return false;
@@ -416,7 +418,7 @@ export class Scripts implements ScriptHost {
     }
     if (atomicBatch.hasMetLock && this.undoable) return false;
     // the script reads the reply now
-    if (executor.large.active) executor.large.finish(reply);
+    if (executor.large.active) executor.large.finish(reply, pinned);
     return true;
   }
 

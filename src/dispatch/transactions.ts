@@ -239,8 +239,10 @@ export class Transactions {
       const rejection = transaction.rejected?.get(i);
       if (rejection !== undefined) reply.error(rejection);
       const hasRun = rejection === undefined && this.runCommand(session, commands[i], args);
-      if (session.parked && reply.pos === start)
-        this.gaps.push({ position: start, isOfMigrate: commands[i].fullName === 'migrate', answer: null });
+      if (session.parked && reply.pos === start) {
+        const position = start + executor.large.insertedBytes;
+        this.gaps.push({ position, isOfMigrate: commands[i].fullName === 'migrate', answer: null });
+      }
       if (hasRun && this.hasChanged(commands[i])) this.changed.push(i);
       isAccepted = guard === null || guard.accepts(commands[i], start);
     }

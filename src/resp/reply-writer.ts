@@ -315,8 +315,8 @@ export class ReplyWriter {
   }
 
   /**
-   * Inserts `count` bulk strings into the written bytes: sources[i][starts[i], ends[i]) at places[i]. Places ascend.
-   * The bytes after a place move, so marks after places[0] become invalid.
+   * Inserts bulk strings into the written bytes: sources[i][starts[i], ends[i]) at places[i], for `first` <= i < `count`. Places ascend.
+   * The bytes after a place move, so marks after the first place become invalid.
    */
   insertBulks(
     count: number,
@@ -324,15 +324,16 @@ export class ReplyWriter {
     sources: readonly Buffer[],
     starts: readonly number[],
     ends: readonly number[],
+    first = 0,
   ): void {
     let bytes = 0;
-    for (let i = 0; i < count; i++) bytes += bulkBytes(ends[i] - starts[i]);
+    for (let i = first; i < count; i++) bytes += bulkBytes(ends[i] - starts[i]);
     if (!this.room(bytes)) return;
     const { buf } = this;
     let end = this.pos;
     const newEnd = end + bytes;
     let to = newEnd;
-    for (let i = count - 1; i >= 0; i--) {
+    for (let i = count - 1; i >= first; i--) {
       const length = ends[i] - starts[i];
       const tail = end - places[i];
       buf.copyWithin(to - tail, places[i], end);
@@ -531,7 +532,7 @@ export class ReplyWriter {
 }
 
 /** Bytes of a bulk string with `length` bytes: type, length, line end, payload, line end. */
-function bulkBytes(length: number): number {
+export function bulkBytes(length: number): number {
   return 5 + integerBytes(length) + length;
 }
 

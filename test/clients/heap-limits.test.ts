@@ -90,6 +90,12 @@ test.each<[string, () => Command, RegExp]>([
   expect(reply instanceof ReplyError && reply.message).toMatch(error);
 });
 
+test('CLIENT LIST does not repeat one client without limit', async () => {
+  const client = await connect();
+  const ids = new Array(80_000).fill(await client.must('CLIENT', 'ID'));
+  expect(String(await client.callRaw(['CLIENT', 'LIST', 'ID', ...ids]))).toMatch(/^-OOM too many ids/);
+});
+
 test('a command with too many arguments is a protocol error', async () => {
   const client = await connect();
   client.send(`*400001\r\n$3\r\nDEL\r\n${'$1\r\nk\r\n'.repeat(393_216)}`);

@@ -73,6 +73,17 @@ describe.skipIf(process.platform !== 'linux').each(['auto', 'ring'])('replies of
     expect(await admin.must('GET', 'n')).toBe('4');
   });
 
+  test('SORT does not copy a long weight for every repetition of its element', async () => {
+    expect(String(await admin.callRaw(['SORT_RO', 'list', 'BY', '*', 'ALPHA']))).toMatch(/^-OOM/);
+  });
+
+  test('a long value keeps its place in the reply of EXEC', async () => {
+    const script = ['EVAL', "return #redis.call('get', 'long')", 0];
+    const replies = await admin.pipeline([['MULTI'], ['GET', 'long'], script, ['BGSAVE'], ['EXEC']]);
+    const [value, ...others] = replies.at(-1) as unknown[];
+    expect([value === LONG, ...others]).toEqual([true, MIB, expect.stringMatching(/^Background saving/)]);
+  });
+
   test('a command that has waited for the end of a pause', () =>
     expectClosed(async (client) => {
       await admin.must('CLIENT', 'PAUSE', 50);

@@ -103,6 +103,9 @@ function hasMoreFilters(args: Args): boolean {
   return false;
 }
 
+/** The list is made as one string, so repeated ids must not multiply it without limit. */
+const MAX_REPEATED_IDS = 10_000;
+
 /** Lists clients in the order of the given ids. An id given twice is listed twice. */
 function listByIds(session: Session, args: Args, reply: ReplyWriter): void {
   const byId = new Map(session.server.clients.list().map((info) => [info.id, info]));
@@ -110,6 +113,7 @@ function listByIds(session: Session, args: Args, reply: ReplyWriter): void {
   for (let i = 3; i < args.count; i++) {
     const id = parseLong(args.buf, args.starts[i], args.ends[i]);
     if (Number.isNaN(id)) return reply.error('ERR Invalid client ID');
+    if (chosen.length > byId.size + MAX_REPEATED_IDS) return reply.error('OOM too many ids are repeated');
     const info = byId.get(id);
     if (info !== undefined) chosen.push(info);
   }

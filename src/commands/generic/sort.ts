@@ -20,6 +20,8 @@ const LARGEST_OWN_BLOCK_BYTES = 128 * 1024;
 const BLANK = 32;
 /** A parsed pattern takes about a kilobyte of the heap. */
 const MAX_GETS = HEAP_SHARE.request / 1024;
+const MAX_REPEATED_WEIGHT_BYTES = 64 * 2 ** 20;
+const WEIGHTS_TOO_BIG = 'OOM the weights of repeated elements need too much memory';
 const KEPT_GETS = 64;
 const TOO_MANY_GETS = 'OOM the GET patterns need more memory than the heap limit allows';
 
@@ -58,7 +60,8 @@ export function sort(ctx: CommandContext, args: Args, mayStore: boolean, reply: 
   if (h !== 0) load(ks, h, type, isUnsorted && request.isDescending && type !== TYPE_SET);
   limit(elements.count);
   order = elements.inGivenOrder();
-  if (!isUnsorted && !sortOrder(ctx, args, byArg, isAlpha)) return reply.error(NOT_NUMBERS);
+  const error = isUnsorted ? null : sortOrder(ctx, args, byArg, isAlpha);
+  if (error !== null) return reply.error(error);
   for (let i = 0; i < request.gets.length; i++) {
     if (gets.length === i) gets.push(new SortPattern());
     gets[i].parse(args, request.gets[i]);
@@ -98,9 +101,16 @@ function limit(count: number): void {
   to = request.count < 0 ? count : Math.min(from + request.count, count);
 }
 
-/** Sorts `order`; false: a weight is not a number. */
-function sortOrder(ctx: CommandContext, args: Args, byArg: number, isAlpha: boolean): boolean {
+/** Elements may repeat, and each gets a copy of its weight. Without repetitions the copies are no larger than the data. */
+function maxWeightBytes(ctx: CommandContext): number {
+  if (ctx.isRecord) return Number.POSITIVE_INFINITY;
+  return ctx.spaces.reduce((sum, ks) => sum + ks.arena.liveBytes(), MAX_REPEATED_WEIGHT_BYTES);
+}
+
+/** Sorts `order`. Returns null, or an error. */
+function sortOrder(ctx: CommandContext, args: Args, byArg: number, isAlpha: boolean): string | null {
   weights.clear();
+  const maxBytes = isAlpha && byArg !== 0 ? maxWeightBytes(ctx) : 0;
   if (byArg !== 0) by.parse(args, byArg);
   const { starts, lengths, scores, count } = elements;
   for (let i = 0; i < count; i++) {
@@ -110,6 +120,7 @@ function sortOrder(ctx: CommandContext, args: Args, byArg: number, isAlpha: bool
     if (byArg !== 0) {
       const isFound = by.lookUp(ctx, bytes, start, end);
       if (isAlpha) {
+        if (isFound && weights.memberBytes + by.vEnd - by.vStart > maxBytes) return WEIGHTS_TOO_BIG;
         if (isFound) weights.append(by.vBuf, by.vStart, by.vEnd, 1);
         else weights.append(bytes, 0, 0, 0);
       }
@@ -120,12 +131,12 @@ function sortOrder(ctx: CommandContext, args: Args, byArg: number, isAlpha: bool
     }
     if (isAlpha) continue;
     scores[i] = numberIn(bytes, start, end);
-    if (Number.isNaN(scores[i])) return false;
+    if (Number.isNaN(scores[i])) return NOT_NUMBERS;
   }
   const compare = !isAlpha ? compareScores : byArg === 0 ? compareElements : compareWeights;
   const sign = request.isDescending ? -1 : 1;
   order.sort((a, b) => sign * compare(a, b));
-  return true;
+  return null;
 }
 
 /** Parses a number like C's strtod: leading blanks are allowed, and an empty text is 0. */
