@@ -17,7 +17,7 @@ function oldGenerationBytes(): number {
 
 const heapBytes = oldGenerationBytes();
 
-/** Bytes for each purpose. The rest of the heap is for the server itself and for scripts. */
+/** Bytes for each purpose. The rest of the heap is for the server itself. */
 export const HEAP_SHARE = {
   /** Subscriptions, tracked prefixes, watched keys and queued commands. */
   clientState: heapBytes / 4,
@@ -26,6 +26,8 @@ export const HEAP_SHARE = {
   request: heapBytes / 4,
   httpRequests: heapBytes / 32,
   users: heapBytes / 16,
+  /** A script may fill the heap up to here, counting all that is on it. Its largest table or string can exist twice for a moment. */
+  scripts: heapBytes * 0.4,
 } as const;
 
 /** Accounts up to this size may use the last quarter of a budget, so a few greedy clients cannot lock out the others. */

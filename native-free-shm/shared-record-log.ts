@@ -83,6 +83,14 @@ export class SharedRecordLog {
     });
   }
 
+  /** Begins a new generation with the lasting records, so that the pages of the others are used again. */
+  compact(): void {
+    underWordLock(this.words, LOCK, () => {
+      this.readOn();
+      this.writeAnew();
+    });
+  }
+
   private readOn(): void {
     const { words } = this;
     if (words[GENERATION] !== this.generation) {

@@ -85,6 +85,8 @@ export interface InfoSource {
   loadProgress(): { beganMs: number; totalBytes: number; loadedBytes: number };
   /** Estimated average time to live of keys with an expiry time, in ms. */
   averageTtl(db: number): number;
+  /** The bytes that maxmemory counts. */
+  usedBytes(): number;
   diskBroken(): boolean;
   /** How often commands have waited for a shard. */
   latchWaits(shard: number): number;

@@ -29,8 +29,8 @@ function sum<T>(items: readonly T[], of: (item: T) => number): number {
   return total;
 }
 
-/** Memory that the data of all shards uses. */
-export function usedBytes(source: Pick<InfoSource, 'spaces'>): number {
+/** Memory of the blocks of all shards. */
+export function arenaBytes(source: Pick<InfoSource, 'spaces'>): number {
   return sum(source.spaces, (space) => space.arena.liveBytes());
 }
 
@@ -110,7 +110,8 @@ function ratio(part: number, whole: number): string {
 }
 
 function memory(source: InfoSource, fields: InfoFields): void {
-  const used = usedBytes(source);
+  const used = source.usedBytes();
+  const allocated = arenaBytes(source);
   const active = sum(source.spaces, (space) => space.arena.usedPageBytes());
   const resident = sum(source.spaces, (space) => space.arena.committedBytes());
   const rss = residentBytes();
@@ -119,14 +120,15 @@ function memory(source: InfoSource, fields: InfoFields): void {
   fields.bytes('used_memory_rss', rss);
   fields.bytes('used_memory_peak', peak);
   fields.add('used_memory_peak_perc', `${ratio(used * 100, peak)}%`);
-  const overhead = overheadBytes(source);
+  // scripts and connections are overhead, too
+  const overhead = overheadBytes(source) + Math.max(0, used - allocated);
   const dataset = Math.max(0, used - overhead);
   fields.add('used_memory_overhead', overhead);
-  // only data counts, and there is none at the start
+  // nothing that counts exists at the start
   fields.zeros('used_memory_startup');
   fields.add('used_memory_dataset', dataset);
   fields.add('used_memory_dataset_perc', `${ratio(dataset * 100, used)}%`);
-  fields.add('allocator_allocated', used);
+  fields.add('allocator_allocated', allocated);
   fields.add('allocator_active', active);
   fields.add('allocator_resident', resident);
   const { scripts, scriptBytes, libraries, libraryBytes, functions } = source.scripting.figures();
@@ -146,8 +148,8 @@ function memory(source: InfoSource, fields: InfoFields): void {
   fields.bytes('maxmemory', source.settings.number('maxmemory'));
   fields.add('maxmemory_policy', source.settings.text('maxmemory-policy'));
   memoryRules(source, fields);
-  fields.add('allocator_frag_ratio', ratio(active, used));
-  fields.add('allocator_frag_bytes', active - used);
+  fields.add('allocator_frag_ratio', ratio(active, allocated));
+  fields.add('allocator_frag_bytes', active - allocated);
   fields.add('allocator_rss_ratio', ratio(resident, active));
   fields.add('allocator_rss_bytes', resident - active);
   fields.add('rss_overhead_ratio', ratio(rss, resident));
@@ -163,8 +165,8 @@ function memory(source: InfoSource, fields: InfoFields): void {
   fields.add('mem_clients_slaves', replicas);
   fields.add('mem_replication_backlog', backlog);
   fields.add('mem_total_replication_buffers', backlog + replicas);
-  // used_memory has no buffers, so none of it is left out for eviction
   fields.add('mem_cluster_links', source.bus?.unsentBytes ?? 0);
+  // used_memory is what maxmemory counts, so none of it is left out for eviction
   fields.zeros('mem_not_counted_for_evict', 'allocator_muzzy');
   fields.add('mem_allocator', 'skein-arena');
   fields.zeros('active_defrag_running');
@@ -266,6 +268,7 @@ const PLAIN_STATS: readonly [field: string, counter: CounterName][] = [
   ['expired_subkeys', 'expiredFields'],
   ['evicted_keys', 'evictedKeys'],
   ['evicted_clients', 'evictedClients'],
+  ['evicted_scripts', 'evictedScripts'],
   ['keyspace_hits', 'keyspaceHits'],
   ['keyspace_misses', 'keyspaceMisses'],
   ['total_reads_processed', 'readsProcessed'],
@@ -296,13 +299,7 @@ const PLAIN_STATS: readonly [field: string, counter: CounterName][] = [
 
 /** Fields of features that do not exist in this version. */
 const UNUSED_STATS: readonly string[] = [
-  ...[
-    'evicted_scripts',
-    'total_forks',
-    'latest_fork_usec',
-    'io_threaded_reads_processed',
-    'io_threaded_writes_processed',
-  ],
+  ...['total_forks', 'latest_fork_usec', 'io_threaded_reads_processed', 'io_threaded_writes_processed'],
   ...['active_defrag_hits', 'active_defrag_misses', 'active_defrag_key_hits', 'active_defrag_key_misses'],
   ...['total_active_defrag_time', 'current_active_defrag_time'],
 ];

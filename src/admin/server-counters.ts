@@ -42,6 +42,7 @@ export const COUNTER_NAMES = [
   'admittedWrites',
   'scriptsTakenBack',
   'evictedClients',
+  'evictedScripts',
   'deniedAuthentications',
   'deniedCommands',
   'deniedKeys',

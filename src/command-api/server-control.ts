@@ -1,5 +1,6 @@
 /** What a command may ask of the whole server. WorkerControl (src/net) does it. */
 
+import type { LogLevel } from '../admin/log.ts';
 import type { AcceptorRequest } from '../messages/thread-messages.ts';
 import type { ReplicaOptions, SyncWish } from '../replication/replica-options.ts';
 import type { Session } from './session.ts';
@@ -24,6 +25,8 @@ export interface ServerControl {
   directory(base: string, path: string): string | null;
   /** Returns before the line is written. */
   log(text: string): void;
+  /** As `log`, which has the level notice. */
+  logAt(level: LogLevel, text: string): void;
   /** CONFIG REWRITE: null, or the error. */
   rewriteConfig(): string | null;
   /** ACL LOAD and SAVE: null, or the error. */

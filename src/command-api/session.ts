@@ -196,6 +196,8 @@ export class Session implements Listener {
   multi: Transaction | null = null;
   /** EXEC is running the queued commands. */
   isExecuting = false;
+  /** What TIME answers in the running EXEC or script, in unix microseconds. It is 0 until the first TIME. */
+  executionMicros = 0;
   /** The command that blocks this client (BLPOP …). */
   blocked: BlockedCommand | null = null;
   /** It waits for the reply of MIGRATE, outside EXEC. */

@@ -53,6 +53,7 @@ export class RecordedScripts implements ScriptHost {
     const runtime = new ScriptRuntime(
       server.scripting.store,
       () => new CompiledEngine({ ...engineParts, hasFixedRandom: true, host: this }),
+      (text) => server.control.logAt('warning', text),
     );
     const own = { ...server, scripting: runtime };
     const counters = executor.ctx.counters;
@@ -91,7 +92,7 @@ export class RecordedScripts implements ScriptHost {
     const start = reply.pos;
     this.executor.ctx.nowMs = countsFromNow(name, args) ? this.nowMs() : 0;
     if (!this.scripts.call(args, reply)) return false;
-    if (SORTED.has(name)) sortBulkStrings(reply, start);
+    if (SORTED.has(name) && !reply.isCut) sortBulkStrings(reply, start);
     return true;
   }
 

@@ -73,7 +73,7 @@ export interface WorkerParts {
   makeContext: (
     own: Pick<
       ServerContext,
-      'watches' | 'pasts' | 'blocked' | 'feedReaders' | 'users' | 'propagate' | 'raft' | 'slots'
+      'watches' | 'pasts' | 'blocked' | 'feedReaders' | 'users' | 'propagate' | 'raft' | 'slots' | 'usedBytes'
     >,
   ) => ServerContext;
   /** Gets the duration of each eviction cycle, in ms. */
@@ -197,6 +197,7 @@ export function createWorker(parts: WorkerParts): Worker {
     propagate: propagator(ctx),
     raft: access.raft,
     slots: ctx.slots,
+    usedBytes: () => executor.memory.usedBytes(),
   });
   const timing = new CommandTiming(parts.commands.byId, server, parts.steadyMs, ctx, parts.reply, parts.running);
   const evictor = new Evictor(executor, parts.steadyMs, parts.noteEviction ?? (() => {}));

@@ -5,6 +5,7 @@ import { FLAG } from '../command-api/spec.ts';
 import type { Args } from '../resp/args.ts';
 import { scriptHeader } from '../scripting/script-header.ts';
 import type { ScriptRuntime } from '../scripting/script-runtime.ts';
+import { shaOfArgument } from '../scripting/script-sha.ts';
 
 const NO_WRITES = 'no-writes';
 
@@ -22,12 +23,10 @@ export function flagsWithScript(runtime: ScriptRuntime, command: Command, args: 
 
 /** Undefined: the script declares no flags, or does not exist. */
 function declaresNoWrites(runtime: ScriptRuntime, name: string, args: Args): boolean | undefined {
-  if (name === 'fcall') return runtime.findFunction(args.textPrefix(1))?.flags.includes(NO_WRITES);
-  const source =
+  if (name === 'fcall') return runtime.libraries.find(args, 1)?.flags.includes(NO_WRITES);
+  const header =
     name === 'evalsha'
-      ? runtime.sourceOf(args.textPrefix(1).toLowerCase())
-      : args.buf.subarray(args.starts[1], args.ends[1]);
-  if (source === undefined) return undefined;
-  const header = scriptHeader(source);
-  return typeof header !== 'string' && header.exists ? header.flags.has(NO_WRITES) : undefined;
+      ? runtime.headerOf(shaOfArgument(args, 1))
+      : scriptHeader(args.buf.subarray(args.starts[1], args.ends[1]));
+  return typeof header === 'object' && header.exists ? header.flags.has(NO_WRITES) : undefined;
 }

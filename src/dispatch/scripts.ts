@@ -22,9 +22,10 @@ import { parseLong } from '../resp/numbers.ts';
 import type { ReplyWriter } from '../resp/reply-writer.ts';
 import { type KnownCommand, OUTCOME, type ScriptEngine, type ScriptHost } from '../scripting/engine.ts';
 import { RecentNames } from '../scripting/recent-names.ts';
+import type { ScriptHeader } from '../scripting/script-header.ts';
 import type { ScriptRuntime } from '../scripting/script-runtime.ts';
 import { scriptSha } from '../scripting/script-sha.ts';
-import { RUNS } from '../scripting/script-store.ts';
+import { RUNS, TEXT_BYTES } from '../scripting/script-store.ts';
 import { BUSY_BITS } from '../shard/shared-memory.ts';
 import { type AtomicBatch, NEED_MORE } from './atomic-batch.ts';
 import { BatchUndo } from './batch-undo.ts';
@@ -37,12 +38,12 @@ import type { SessionModes } from './modes/session-modes.ts';
 import { feedMonitors } from './monitor-feed.ts';
 import { RecentKeys } from './recent-keys.ts';
 import { refuseInScript } from './rights.ts';
+import { ScriptLog } from './script-log.ts';
 import { NO_SLOT } from './slots/request-keys.ts';
 import { ScriptSlots } from './slots/script-slots.ts';
 import type { SlotGate } from './slots/slot-gate.ts';
 
 const NO_SUCH_SCRIPT = 'NOSCRIPT No matching script. Please use EVAL.';
-const NO_SUCH_FUNCTION = 'ERR Function not found';
 const NEGATIVE_KEYS = "ERR Number of keys can't be negative";
 const TOO_MANY_KEYS = "ERR Number of keys can't be greater than number of args";
 const BAD_KEYS = 'ERR Bad number of keys provided';
@@ -58,11 +59,13 @@ const STALE_COMMAND = 'ERR Can not execute the command on a stale replica';
 const NO_ARGUMENTS = 'ERR Please specify at least one argument for this redis lib call';
 /** Redis has this text for FUNCTION KILL, too. */
 const KILLED = 'ERR Script killed by user with SCRIPT KILL...';
-const OUT_OF_ROOM = 'OOM there is no room for another script';
-/** Most scripts that are remembered for using undeclared keys. */
-const MOST_UNDECLARED = 100_000;
+/** The names of the scripts that are remembered for using undeclared keys may be this long together. */
+const MAX_UNDECLARED_LENGTH = 400_000;
+/** Only the end of a longer source is searched for the line of an error. */
+const MAX_SEARCHED_BYTES = 256 * 1024;
 const FIRST_KEY = 3;
 const SHA_DIGITS = 40;
+const NEWLINE = 10;
 
 /** A script or function to run. */
 interface Called {
@@ -107,6 +110,8 @@ export class Scripts implements ScriptHost {
   private readonly batchUndo: BatchUndo;
   /** Scripts that use keys which they do not declare: they run with all latches. */
   private readonly undeclared = new Set<string>();
+  private undeclaredLength = 0;
+  private readonly scriptLog: ScriptLog;
   private readonly recentNames = new RecentNames();
   private readonly recentKeys: RecentKeys;
   /** By command id. */
@@ -141,6 +146,7 @@ export class Scripts implements ScriptHost {
     timing: CommandTiming;
   }) {
     this.server = parts.server;
+    this.scriptLog = new ScriptLog(parts.server);
     this.executor = parts.executor;
     this.atomicBatch = parts.atomicBatch;
     this.modes = parts.modes ?? null;
@@ -226,36 +232,43 @@ export class Scripts implements ScriptHost {
 
   private resolve(command: Command, args: Args): Called | string {
     const { isFunction, isSha, readsOnly } = (this.forms[command.id] ??= formOf(command));
-    if (isFunction && this.runtime.findFunction(args.textPrefix(1)) === undefined) return NO_SUCH_FUNCTION;
+    const known = isFunction ? this.runtime.libraries.prepare(args, 1) : null;
+    if (typeof known === 'string') return known;
     if (isSha && args.length(1) !== SHA_DIGITS) return NO_SUCH_SCRIPT;
     const keys = parseLong(args.buf, args.starts[2], args.ends[2]);
     if (Number.isNaN(keys)) return isFunction ? BAD_KEYS : BAD_NUMBER;
     if (keys > args.count - FIRST_KEY) return TOO_MANY_KEYS;
     if (keys < 0) return NEGATIVE_KEYS;
-    if (isFunction) return this.resolveFunction(args, keys, readsOnly);
+    if (known !== null)
+      return this.checkFlags({ name: known.name, isFunction, keys, flags: new Set(known.flags), readsOnly });
     return isSha ? this.resolveSha(args, keys, readsOnly) : this.resolveSource(args, keys, readsOnly);
   }
 
   private resolveSha(args: Args, keys: number, readsOnly: boolean): Called | string {
     const sha = this.recentNames.nameOf(args, 1);
-    const source = this.runtime.sourceOf(sha);
-    return source === undefined ? NO_SUCH_SCRIPT : this.prepare(sha, source, keys, readsOnly);
+    return this.checkHeader(sha, this.runtime.prepare(sha) ?? NO_SUCH_SCRIPT, keys, readsOnly);
   }
 
   private resolveSource(args: Args, keys: number, readsOnly: boolean): Called | string {
     const source = args.buf.subarray(args.starts[1], args.ends[1]);
     const sha = scriptSha(source);
-    const known = this.runtime.sourceOf(sha);
-    if (known !== undefined) return this.prepare(sha, known, keys, readsOnly);
-    const own = Buffer.from(source);
-    const called = this.prepare(sha, own, keys, readsOnly);
-    const isBad = typeof called === 'string' && called.startsWith('ERR');
-    if (!isBad && !this.runtime.store.addScript(sha, own, false)) return OUT_OF_ROOM;
-    return called;
+    return this.checkHeader(sha, this.runtime.prepare(sha) ?? this.add(sha, source), keys, readsOnly);
   }
 
-  private prepare(sha: string, source: Buffer, keys: number, readsOnly: boolean): Called | string {
-    const header = this.runtime.prepare(sha, source);
+  private add(sha: string, source: Buffer): ScriptHeader | string {
+    const { ctx } = this.executor;
+    // Redis before version 7 follows an EVAL with EVALSHA in its files and its stream, however many scripts come between them
+    const isLoaded = ctx.obeysMaster || ctx.replaysRecords;
+    return this.runtime.add(sha, source, {
+      isLoaded,
+      isAccepted: isLoaded,
+      onEvicted: (count) => {
+        this.counters[COUNTER.evictedScripts] += count;
+      },
+    });
+  }
+
+  private checkHeader(sha: string, header: ScriptHeader | string, keys: number, readsOnly: boolean): Called | string {
     if (typeof header === 'string') return header;
     if (!header.exists) {
       const staleRefusal = refuseStale(0, this.stateBits());
@@ -263,12 +276,6 @@ export class Scripts implements ScriptHost {
       return { name: sha, isFunction: false, keys, mayWrite: !readsOnly, ignoresMemory: false, crossesSlots: true };
     }
     return this.checkFlags({ name: sha, isFunction: false, keys, flags: header.flags, readsOnly });
-  }
-
-  private resolveFunction(args: Args, keys: number, readsOnly: boolean): Called | string {
-    const known = this.runtime.findFunction(args.textPrefix(1));
-    if (known === undefined) return NO_SUCH_FUNCTION;
-    return this.checkFlags({ name: known.name, isFunction: true, keys, flags: new Set(known.flags), readsOnly });
   }
 
   /** Checks the flags of a script against the state of the server. */
@@ -319,6 +326,7 @@ export class Scripts implements ScriptHost {
     this.slots?.begin(declaredSlot(called, args), called.crossesSlots);
     ctx.session = session;
     ctx.isBatch = ctx.inScript = true;
+    if (!isExecuting) session.executionMicros = 0;
     session.isExecuting = true;
     store.begin(server.thread, called.isFunction ? RUNS.function : RUNS.script, server.steadyMs());
     const mark = reply.mark();
@@ -351,14 +359,17 @@ export class Scripts implements ScriptHost {
 
   /** The engine does not know the line of a tail call (`return redis.call(…)`). Returns the last line that has one. */
   private lineOfTailCall({ isFunction, name }: Called): number {
-    const source = isFunction ? this.runtime.codeOf(name) : this.runtime.sourceOf(name);
+    const source = isFunction ? this.runtime.libraries.codeOf(name) : this.runtime.sourceOf(name);
     if (source === undefined) return 0;
-    const lines = source.toString('latin1').split('\n');
+    const start = Math.max(source.length - MAX_SEARCHED_BYTES, 0);
+    const lines = source.toString('latin1', start).split('\n');
     const returnsCall = (line: string): boolean => {
       const at = line.search(/\breturn\b/);
       return at >= 0 && /\b(redis\.|call\b|pcall\b)/.test(line.slice(at));
     };
-    return lines.findLastIndex(returnsCall) + 1;
+    let line = lines.findLastIndex(returnsCall) + 1;
+    if (line > 0) for (let i = 0; i < start; i++) if (source[i] === NEWLINE) line++;
+    return line;
   }
 
   // ---- ScriptHost
@@ -499,12 +510,15 @@ export class Scripts implements ScriptHost {
   /** Publishes name and arguments of the running script, for FUNCTION STATS. */
   describe(): void {
     const args = this.calledArgs!;
-    const words = Array.from({ length: args.count }, (_, i) => args.textPrefix(i));
+    // the description has no room for more words, or for longer ones
+    const words = Array.from({ length: Math.min(args.count, TEXT_BYTES / 3) | 0 }, (_, i) =>
+      args.textPrefix(i, TEXT_BYTES),
+    );
     this.runtime.store.describe(this.server.thread, this.runningName, words);
   }
 
-  log(_level: number, text: string): void {
-    this.server.control.log(text);
+  log(level: number, text: string): void {
+    this.scriptLog.write(level, text);
   }
 
   allows(args: Args): boolean | null {
@@ -523,7 +537,11 @@ export class Scripts implements ScriptHost {
 
   /** From now on the script begins with all latches. */
   private remember(name: string): void {
-    if (this.undeclared.size >= MOST_UNDECLARED) this.undeclared.clear();
+    if (this.undeclaredLength > MAX_UNDECLARED_LENGTH) {
+      this.undeclared.clear();
+      this.undeclaredLength = 0;
+    }
+    this.undeclaredLength += name.length;
     this.undeclared.add(name);
   }
 }

@@ -227,6 +227,7 @@ export class Transactions {
     let at = 0;
     this.gaps.length = this.changed.length = 0;
     session.isExecuting = true;
+    session.executionMicros = 0;
     executor.ctx.isBatch = commands.length > 1 || session.hasMode;
     executor.ctx.session = session;
     reply.array(commands.length);

@@ -6,6 +6,7 @@
 import type { LuaFunction, LuaValue } from '../lua/lua-values.ts';
 import { LuaTable } from '../lua/table.ts';
 import type { Expression, FunctionBody, Statement, Variable } from './ast.ts';
+import { countNode } from './chunk-limits.ts';
 import type { StaticType } from './variable-types.ts';
 
 export interface Library {
@@ -68,6 +69,7 @@ export class Bindings {
   /** Null: the value is not known before the run. */
   resolve(e: Expression): Binding | null {
     const { globals, mainGlobals, changing } = this.library;
+    countNode();
     if (e.type === 'local') {
       const value = this.constantValue(e.variable);
       return value === null ? null : this.resolve(value);
@@ -123,6 +125,7 @@ export class Bindings {
 
   /** True if no `return` in a statement has another number of values than one. */
   private leavesOne(s: Statement): boolean {
+    countNode();
     const all = (statements: readonly Statement[]): boolean => statements.every((one) => this.leavesOne(one));
     switch (s.type) {
       case 'return':

@@ -5,11 +5,19 @@
  * writes `atLine(n)` in front of a call; `withLines` turns these marks into line breaks at the end. A mark may stand wherever JavaScript
  * allows a line break, so never directly after `return` or `yield`.
  */
+import { allocate, spend } from '../lua/limits.ts';
 import type { Call, Expression, FunctionBody, Variable } from './ast.ts';
 import type { Binding, Bindings } from './bindings.ts';
+import { chunkTooLarge, countNode, MAX_CODE_LENGTH } from './chunk-limits.ts';
 import type { VariableTypes } from './variable-types.ts';
 
 const MARK = '\u0001';
+/** Longer strings of the source are passed to the code as values. */
+const MAX_LITERAL_LENGTH = 1000;
+/** The code has only the start of a variable's name, because it can repeat a name that the source has once. */
+const MAX_NAME_LENGTH = 16;
+/** V8 copies or searches this many characters in the time of one step. */
+const CHARACTERS_PER_STEP = 64;
 
 export function atLine(line: number): string {
   return `${MARK}${line}${MARK}`;
@@ -43,14 +51,16 @@ export function withoutLine(code: string): string {
 }
 
 /** Replaces the marks by line breaks. A line that has already passed is not marked again. */
-export function withLines(code: string): string {
+export function withLines(code: string, chunk: string): string {
   let line = 1;
   return code
     .split(MARK)
     .map((part, i) => {
       if (i % 2 === 0) return part;
+      countNode();
       const missing = Math.max(Number(part) - line, 0);
       line += missing;
+      if (line > MAX_CODE_LENGTH) chunkTooLarge(chunk);
       return '\n'.repeat(missing);
     })
     .join('');
@@ -67,6 +77,9 @@ export interface FunctionCode {
   /** Temporaries in use, and the most at one time. */
   temporaries: number;
   mostTemporaries: number;
+  /** Expressions around the one that is being written, and the most at one time. */
+  nesting: number;
+  maxNesting: number;
 }
 
 export interface CodeContextParts {
@@ -85,6 +98,10 @@ export class CodeContext {
   readonly hasCoroutines: boolean;
   /** Values that the code refers to by L0, L1 … */
   readonly constants: unknown[] = [];
+  /** Long strings, which the code refers to by S[0], S[1] … */
+  readonly texts: string[] = [];
+  /** The length of all code that has been written. */
+  codeLength = 0;
   private readonly constantNames = new Map<unknown, string>();
   /** Where the code of an operator or call begins. A search in the code of each part of a.b.c… would take minutes if that is long. */
   private readonly firstLines = new Map<Expression, number>();
@@ -103,6 +120,25 @@ export class CodeContext {
     const name = `L${this.constants.push(value) - 1}`;
     this.constantNames.set(value, name);
     return name;
+  }
+
+  /** The code for a string of the source. */
+  text(value: string): string {
+    return value.length > MAX_LITERAL_LENGTH ? `S[${this.texts.push(value) - 1}]` : literal(value);
+  }
+
+  /**
+   * Counts the finished code of a node, which includes that of its children, and returns it. `lengthBefore`: `codeLength` when the node
+   * began. Throws LuaSyntaxError if the chunk becomes too long.
+   */
+  count(lengthBefore: number, code: string): string {
+    this.codeLength = lengthBefore + code.length;
+    if (this.codeLength > MAX_CODE_LENGTH) chunkTooLarge(this.name);
+    countNode();
+    // the parent may copy it
+    spend((code.length / CHARACTERS_PER_STEP) >>> 0);
+    allocate(code.length);
+    return code;
   }
 
   declare(variable: Variable): string {
@@ -142,7 +178,9 @@ export class CodeContext {
     // Lua looks along the first jump, which leads to the second operand in `nil or x` and `y and z or x`
     if (e.type === 'logical' && e.operator === 'or') return leadsToRight(e.left) ? this.describe(e.right) : '';
     if (e.type === 'global') return `global '${e.name}'`;
-    return e.type === 'index' ? `field '${e.key.type === 'string' ? e.key.value : '?'}'` : '';
+    return e.type === 'index'
+      ? `field '${e.key.type === 'string' ? e.key.value.slice(0, MAX_LITERAL_LENGTH) : '?'}'`
+      : '';
   }
 
   resolve(e: Expression): Binding | null {
@@ -162,6 +200,7 @@ function isAlways(e: Expression): boolean {
 }
 
 function isNever(e: Expression): boolean {
+  countNode();
   if (e.type === 'logical') {
     const [left, right] = [isNever(e.left), isNever(e.right)];
     return e.operator === 'and' ? left || right : left && right;
@@ -170,10 +209,12 @@ function isNever(e: Expression): boolean {
 }
 
 export function nameOf({ name, id }: Variable): string {
-  return `${name}$${id}`;
+  return `${name.slice(0, MAX_NAME_LENGTH)}$${id}`;
 }
 
 /** A string literal. Characters from 0x80 on need no escape. */
 export function literal(text: string): string {
+  // an escape has up to six characters
+  allocate(text.length * 6);
   return JSON.stringify(text);
 }

@@ -1,5 +1,6 @@
 /** Functions that only compiled code calls. */
 import { checkTable } from '../lua/arguments.ts';
+import { joinedText } from '../lua/limits.ts';
 import { callMetamethod, LuaError, raise } from '../lua/lua-errors.ts';
 import type { LuaResults, LuaValue } from '../lua/lua-values.ts';
 import { numberOf, textOfNumber } from '../lua/number-texts.ts';
@@ -76,5 +77,5 @@ export function ipairsCursor(...args: readonly LuaValue[]): SequenceCursor {
 /** `error(value)` in compiled code, which knows its place: 'chunk:line: '. `receiver`: see `raise`. */
 export function errorAt(place: string, value: LuaValue, receiver?: unknown): LuaResults {
   const text = typeof value === 'number' ? textOfNumber(value) : value;
-  return raise(receiver, new LuaError(typeof text === 'string' ? place + text : text));
+  return raise(receiver, new LuaError(typeof text === 'string' ? joinedText(place + text) : text));
 }

@@ -19,7 +19,7 @@ export function valueList(ctx: CodeContext, values: readonly Expression[]): stri
   return values
     .map((value, i) => {
       if (i < values.length - 1 || !isMultiple(ctx, value)) return expression(ctx, value);
-      return value.type === 'vararg' ? '...va' : `...all(${results(ctx, value as Call)})`;
+      return value.type === 'vararg' ? '...counted(va)' : `...counted(all(${results(ctx, value as Call)}))`;
     })
     .join();
 }
@@ -109,7 +109,7 @@ function withLastCall(ctx: CodeContext, e: Call, last: Call, isLast: boolean): s
   assignments.push(`${result}=${results(ctx, last)}`);
   ctx.release(e.args.length + 2);
   const call = (end: string): string => `${atLine(e.line)}${callee}(${note(ctx, e, isLast)}${[...args, end].join()})`;
-  return `(${assignments.join()},Array.isArray(${result})?${call(`...${result}`)}:${call(result)})`;
+  return `(${assignments.join()},Array.isArray(${result})?${call(`...counted(${result})`)}:${call(result)})`;
 }
 
 /** A literal, or a value of the library. */

@@ -26,7 +26,18 @@ const OPERATORS: Record<BinaryOperator, readonly [name: string, forNumbers: stri
   '>=': ['lessOrEqual', '>='],
 };
 
+/** A constructor with more fields becomes a list: V8 needs stack for each link of a chain of calls. */
+const MAX_CHAINED_FIELDS = 200;
+
 export function expression(ctx: CodeContext, e: Expression): string {
+  const { current, codeLength } = ctx;
+  current.maxNesting = Math.max(current.maxNesting, ++current.nesting);
+  const code = expressionCode(ctx, e);
+  current.nesting--;
+  return ctx.count(codeLength, code);
+}
+
+function expressionCode(ctx: CodeContext, e: Expression): string {
   switch (e.type) {
     case 'nil':
       return 'undefined';
@@ -35,7 +46,7 @@ export function expression(ctx: CodeContext, e: Expression): string {
     case 'number':
       return numberLiteral(e.value);
     case 'string':
-      return literal(e.value);
+      return ctx.text(e.value);
     case 'vararg':
       return 'va[0]';
     case 'local':
@@ -206,7 +217,7 @@ function equality(ctx: CodeContext, e: Binary, left: string, right: string): str
 function table(ctx: CodeContext, e: Extract<Expression, { type: 'table' }>): string {
   const positions = e.items.filter(({ key }) => key === null).map(({ value }) => value);
   const fields = e.items.filter(({ key }) => key !== null);
-  if (positions.length === 0 || fields.length === 0) {
+  if (fields.length === 0 || (positions.length === 0 && fields.length <= MAX_CHAINED_FIELDS)) {
     const made = positions.length === 0 ? 'new Table()' : `new Table([${valueList(ctx, positions)}])`;
     return fields.reduce((code, { key, value, line }) => {
       const [keyCode, valueCode] = [expression(ctx, key!), expression(ctx, value)];

@@ -3,10 +3,13 @@ import type { Expression, FunctionBody } from './ast.ts';
 import { type CodeContext, type FunctionCode, nameOf } from './code-context.ts';
 import { isMultiple } from './generate-calls.ts';
 import { expression } from './generate-expressions.ts';
-import { block } from './generate-statements.ts';
+import { block, countSteps } from './generate-statements.ts';
 
 /** Nested calls are counted in units of this many variables and temporaries, as an estimate of the stack that they need. */
 const NAMES_PER_DEPTH = 32;
+/** Each level of a deeper expression holds about NAMES_PER_LEVEL values on the stack. */
+const MAX_UNCOUNTED_NESTING = 32;
+const NAMES_PER_LEVEL = 4;
 /** Marks around the value of a `return`, until it is known whether the function counts its depth. */
 const RETURN = '\u0002';
 const END = '\u0003';
@@ -18,6 +21,8 @@ export function functionCode(ctx: CodeContext, body: FunctionBody): string {
     owned: new Set(),
     temporaries: 0,
     mostTemporaries: 0,
+    nesting: 0,
+    maxNesting: 0,
   };
   ctx.current = own;
   const parameters = body.parameters.map((parameter) => ctx.declare(parameter));
@@ -25,9 +30,11 @@ export function functionCode(ctx: CodeContext, body: FunctionBody): string {
   if (body.isVararg) parameters.push('...va');
   const code = block(ctx, body.body) + (body.body.at(-1)?.type === 'return' ? '' : returnCode('NONE'));
   ctx.current = outer;
+  // a function with a large frame counts its depth even if it calls only the library, which can call it again
+  if (own.maxNesting > MAX_UNCOUNTED_NESTING) own.mayRecurse = true;
   const temporaries = ['t', ...Array.from({ length: own.mostTemporaries }, (_, i) => `t${i}`)].join();
   const start = `${own.mayRecurse ? enter(own) : ''}let ${temporaries};${argTable}`;
-  const turns = `${own.isLoop ? `${BEGIN}:for(;;){` : ''}if(--run.steps<0)look();`;
+  const turns = `${own.isLoop ? `${BEGIN}:for(;;){` : ''}${countSteps(code)}`;
   const inner = turns + withReturns(code, own.mayRecurse) + (own.isLoop ? '}' : '');
   const text = `(${parameters.join()}){${start}${inner}}`;
   return ctx.hasCoroutines ? `generator(function*${text})` : `(function${text})`;
@@ -61,8 +68,9 @@ export function returnCode(value: string): string {
   return `${RETURN}(${value})${END}`;
 }
 
-function enter({ owned, mostTemporaries }: FunctionCode): string {
-  const depth = 1 + Math.floor((owned.size + mostTemporaries) / NAMES_PER_DEPTH);
+function enter({ owned, mostTemporaries, maxNesting }: FunctionCode): string {
+  const operands = Math.max(maxNesting - MAX_UNCOUNTED_NESTING, 0) * NAMES_PER_LEVEL;
+  const depth = 1 + Math.floor((owned.size + mostTemporaries + operands) / NAMES_PER_DEPTH);
   return `const depth=run.depth;if((run.depth=depth+${depth})>MOST_DEPTH)overflow();`;
 }
 

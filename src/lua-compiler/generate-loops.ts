@@ -3,7 +3,7 @@ import type { Expression, Statement } from './ast.ts';
 import { atLine, type CodeContext, nameOf } from './code-context.ts';
 import { valueList } from './generate-calls.ts';
 import { expression } from './generate-expressions.ts';
-import { block, TURN } from './generate-statements.ts';
+import { block, countSteps } from './generate-statements.ts';
 
 type Of<Type extends Statement['type']> = Extract<Statement, { type: Type }>;
 
@@ -25,7 +25,8 @@ export function numericFor(ctx: CodeContext, s: Of<'for'>): string {
   // Lua begins one step before the start, which shows where that is not exact
   const head = `let ${counter}=${start}-${step}+${step};${test};${counter}+=${step}`;
   const declared = `let ${start}=${values[0]},${limit}=${values[1]},${step}=${values[2]};${checks}`;
-  return `{${declared}for(${head}){${TURN}${copy}${block(ctx, s.body)}}}`;
+  const body = block(ctx, s.body);
+  return `{${declared}for(${head}){${countSteps(body)}${copy}${body}}}`;
 }
 
 export function forIn(ctx: CodeContext, s: Of<'forIn'>): string {
@@ -39,7 +40,7 @@ export function forIn(ctx: CodeContext, s: Of<'forIn'>): string {
   const names = s.variables.map((variable, i) => `${ctx.declare(variable)}=${results}[${i}]`);
   const next = `${results}=all(callFromLoop(${atLine(s.line)}${f},${state},${control}));`;
   const body = `let ${names.join()};if(${nameOf(first)}===undefined)break;${control}=${nameOf(first)};${block(ctx, s.body)}`;
-  return `${head}for(;;){${TURN}${next}${body}}}`;
+  return `${head}for(;;){${countSteps(body)}${next}${body}}}`;
 }
 
 type Call = Extract<Expression, { type: 'call' }>;
@@ -50,5 +51,6 @@ function overTable(ctx: CodeContext, s: Of<'forIn'>, { args, line }: Call, path:
   const head = `const ${cursor}=${atLine(line)}${path}Cursor(${valueList(ctx, args)})`;
   const values = [`${cursor}.key`, `${cursor}.value`];
   const names = s.variables.map((variable, i) => `${ctx.declare(variable)}=${values[i] ?? 'undefined'}`);
-  return `for(${head};${cursor}.advance();){${TURN}let ${names.join()};${block(ctx, s.body)}}`;
+  const body = block(ctx, s.body);
+  return `for(${head};${cursor}.advance();){${countSteps(body)}let ${names.join()};${body}}`;
 }

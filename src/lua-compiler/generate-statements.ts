@@ -6,13 +6,17 @@ import { condition, expression, isReadLast, withValue } from './generate-express
 import { functionCode, jumpToBegin, returnCode } from './generate-functions.ts';
 import { forIn, numericFor } from './generate-loops.ts';
 
-/** Each turn of a loop counts. */
-export const TURN = 'if(--run.steps<0)look();';
+const CHARACTERS_PER_STEP = 128;
+
+/** Code that counts one turn of a loop or one call of a function, by the length of its `code`. */
+export function countSteps(code: string): string {
+  return `if((run.steps-=${1 + Math.floor(code.length / CHARACTERS_PER_STEP)})<0)look();`;
+}
 
 type Of<Type extends Statement['type']> = Extract<Statement, { type: Type }>;
 
 export function block(ctx: CodeContext, statements: readonly Statement[]): string {
-  return statements.map((one) => statement(ctx, one)).join('');
+  return statements.map((one) => ctx.count(ctx.codeLength, statement(ctx, one))).join('');
 }
 
 function statement(ctx: CodeContext, s: Statement): string {
@@ -27,11 +31,13 @@ function statement(ctx: CodeContext, s: Statement): string {
       return `${statementCall(ctx, s.call)};`;
     case 'do':
       return `{${block(ctx, s.body)}}`;
-    case 'while':
-      return `while(${condition(ctx, s.condition)}){${TURN}${block(ctx, s.body)}}`;
+    case 'while': {
+      const [test, body] = [condition(ctx, s.condition), block(ctx, s.body)];
+      return `while(${test}){${countSteps(test + body)}${body}}`;
+    }
     case 'repeat': {
-      const body = block(ctx, s.body);
-      return `for(;;){${TURN}${body}if(${condition(ctx, s.condition)})break;}`;
+      const body = `${block(ctx, s.body)}if(${condition(ctx, s.condition)})break;`;
+      return `for(;;){${countSteps(body)}${body}}`;
     }
     case 'if':
       return conditional(ctx, s);

@@ -3,6 +3,7 @@
  *
  * `next` makes the next token the current one: `token` says which, `text` is the name or the value of a string, `number` that of a number.
  */
+import { chunkTooLarge, countNode, MAX_TOKENS } from './chunk-limits.ts';
 import { DIGIT, KINDS, LiteralReader, LuaSyntaxError, NEWLINE, RETURN, SPACE, WORD } from './literals.ts';
 import * as t from './tokens.ts';
 
@@ -21,8 +22,11 @@ export class Lexer extends LiteralReader {
   /** What `peek` has read, otherwise END_OF_SOURCE. */
   private peeked = t.END_OF_SOURCE;
   private peekedText = '';
+  private tokenCount = 0;
 
   next(): void {
+    if (++this.tokenCount > MAX_TOKENS) chunkTooLarge(this.chunk);
+    countNode();
     this.lastLine = this.line;
     if (this.peeked === t.END_OF_SOURCE) {
       this.token = this.read();

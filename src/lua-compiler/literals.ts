@@ -1,4 +1,5 @@
 /** Reads strings, numbers and line breaks of a chunk, as Lua 5.1 does. */
+import { allocate, joinedText, spend } from '../lua/limits.ts';
 import { numberOf } from '../lua/number-texts.ts';
 import { ASSIGN, DOT, END_OF_SOURCE, MINUS, OPEN_INDEX, PLUS, textOfToken } from './tokens.ts';
 
@@ -28,12 +29,15 @@ const ESCAPES: ReadonlyMap<number, string> = new Map(
 );
 /** Integers with fewer digits are exact. */
 const MOST_DIGITS = 15;
+/** Each escape adds two parts to the string that is being joined. */
+const ESCAPE_BYTES = 64;
+const ESCAPE_STEPS = 5;
 
 export class LiteralReader {
   /** Where the newest token ends. */
   line = 1;
   protected readonly source: string;
-  private readonly chunk: string;
+  protected readonly chunk: string;
   /** The source with a zero behind it. */
   protected readonly bytes: Uint8Array;
   protected position = 0;
@@ -97,6 +101,8 @@ export class LiteralReader {
       if (byte === BACKSLASH) {
         value += source.slice(from, this.position);
         value += this.escape(value);
+        spend(ESCAPE_STEPS);
+        allocate(ESCAPE_BYTES);
         from = this.position;
       } else if (byte === NEWLINE || byte === RETURN) {
         this.fail('unfinished string', source[start] + value + source.slice(from, this.position));
@@ -104,7 +110,7 @@ export class LiteralReader {
         this.fail('unfinished string', textOfToken(END_OF_SOURCE));
       } else this.position++;
     }
-    return value + source.slice(from, this.position++);
+    return joinedText(value + source.slice(from, this.position++));
   }
 
   /** What a backslash and the characters behind it stand for. `before`: the string so far, for an error. */

@@ -5,6 +5,7 @@
  * until nothing changes.
  */
 import type { Expression, FunctionBody, Statement, Variable } from './ast.ts';
+import { countNode } from './chunk-limits.ts';
 
 /** Null: unknown, or not always the same. */
 export type StaticType = 'number' | 'string' | 'boolean' | 'table' | 'function' | null;
@@ -71,6 +72,7 @@ export class VariableTypes {
   }
 
   private assumedType(e: Expression): Assumed {
+    countNode();
     if (e.type !== 'binary' && e.type !== 'logical' && e.type !== 'unary') return this.computedType(e);
     const known = this.found.get(e);
     if (known !== undefined) return known;
@@ -158,6 +160,7 @@ export class VariableTypes {
   }
 
   private visitStatement(s: Statement): void {
+    countNode();
     switch (s.type) {
       case 'local':
         this.noteAll(s.variables, s.values);

@@ -4,7 +4,7 @@
  * There is one writer for all libraries: what they write cannot call Lua code, so no other text begins before one is finished.
  */
 import { constants } from 'node:buffer';
-import { allocate, spend } from '../lua/limits.ts';
+import { allocate, joinedText, spend } from '../lua/limits.ts';
 import { LuaError } from '../lua/lua-errors.ts';
 
 export const BUFFER_BYTES = 64 * 1024;
@@ -35,7 +35,7 @@ export function finishText(): string {
     emptyBuffer();
     const whole = written.text;
     written.text = '';
-    return whole;
+    return joinedText(whole);
   }
   spend(used);
   allocate(used);

@@ -1,4 +1,5 @@
 /** Sets of bytes for patterns: set[byte] is 1 if the byte belongs to it. Classes are those of C's locale, where bytes from 0x80 on have none. */
+import { spend } from '../lua/limits.ts';
 export type ByteSet = Uint8Array;
 
 const PERCENT = 0x25;
@@ -50,12 +51,16 @@ export function escaped(byte: number): ByteSet {
   return CLASSES.get(String.fromCharCode(byte)) ?? single(byte);
 }
 
+/** A class or a range in brackets visits up to 256 bytes. */
+const STEPS_PER_MEMBER = 30;
+
 /** The set between the brackets at `start` and `end` of a pattern. */
 export function bracketSet(pattern: string, start: number, end: number): ByteSet {
   const set = new Uint8Array(256);
   const isInverted = pattern.charCodeAt(start + 1) === CARET;
   for (let i = start + (isInverted ? 2 : 1); i < end; i++) {
     const byte = pattern.charCodeAt(i);
+    spend(STEPS_PER_MEMBER);
     if (byte === PERCENT) {
       const added = escaped(pattern.charCodeAt(++i));
       for (let other = 0; other < 256; other++) set[other]! |= added[other]!;

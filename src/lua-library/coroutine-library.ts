@@ -1,7 +1,7 @@
 /** The library `coroutine`. */
 import { badArgument } from '../lua/arguments.ts';
 import { Coroutine, canYield, yieldFunction } from '../lua/coroutine.ts';
-import { run } from '../lua/limits.ts';
+import { counted, joinedText, run } from '../lua/limits.ts';
 import { LuaError, where } from '../lua/lua-errors.ts';
 import type { LuaFunction, LuaResults, LuaValue } from '../lua/lua-values.ts';
 import { errorOf } from '../lua/protected-call.ts';
@@ -22,7 +22,7 @@ function resume(...args: LuaValue[]): LuaResults {
   const { guards } = run;
   run.guards = guards + 1;
   try {
-    return [true, ...found.resume(values)];
+    return [true, ...counted(found.resume(values))];
   } catch (thrown) {
     return [false, errorOf(thrown).value];
   } finally {
@@ -38,7 +38,7 @@ function wrap(...args: LuaValue[]): LuaFunction {
     } catch (thrown) {
       const { value } = errorOf(thrown);
       // the error gets the place of this call as well
-      throw new LuaError(typeof value === 'string' ? where(1) + value : value);
+      throw new LuaError(typeof value === 'string' ? joinedText(where(1) + value) : value);
     }
   };
 }

@@ -4,7 +4,7 @@
  * Invariant: every byte is visited a constant number of times.
  */
 
-import { allocate, spend } from '../lua/limits.ts';
+import { allocate, checkArrayLength, joinedText, spend } from '../lua/limits.ts';
 import { LightUserdata, type LuaValue } from '../lua/lua-values.ts';
 import { numberOf } from '../lua/number-texts.ts';
 import { LuaTable } from '../lua/table.ts';
@@ -131,7 +131,7 @@ function array(): LuaTable {
   const values: LuaValue[] = [];
   if (next() !== ARRAY_END) {
     for (;;) {
-      values.push(value());
+      checkArrayLength(values.push(value()));
       const c = next();
       if (c === ARRAY_END) break;
       if (c !== COMMA) unexpected('comma or array end');
@@ -175,7 +175,7 @@ function string(expected: string): string {
   const read = readJsonString(text, start);
   if (read.error !== '') badToken(expected, read.error, read.end);
   at = read.end + 1;
-  return read.value;
+  return joinedText(read.value);
 }
 
 function found(index: number): number {

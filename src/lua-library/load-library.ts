@@ -1,7 +1,7 @@
 /** The functions load and loadstring, which compile code that a script has made. */
 import { checkFunction, checkText } from '../lua/arguments.ts';
-import { allocate, spend } from '../lua/limits.ts';
-import { callFromLibrary } from '../lua/lua-errors.ts';
+import { allocate, joinedText, spend } from '../lua/limits.ts';
+import { callFromLibrary, LuaError } from '../lua/lua-errors.ts';
 import { first, type LuaFunction, type LuaResults, type LuaValue } from '../lua/lua-values.ts';
 import type { Library } from '../lua-compiler/bindings.ts';
 import { compile } from '../lua-compiler/compile.ts';
@@ -14,7 +14,6 @@ const FRAME_BYTES = 17;
 const DOTS_BYTES = 8;
 /** To compile a chunk takes 100 µs or more. */
 const CHUNK_STEPS = 20_000;
-const STEPS_PER_BYTE = 300;
 
 /** How errors name a chunk: '=name' and '@file' as they say, others as [string "first line..."]. */
 export function chunkName(given: string): string {
@@ -33,13 +32,13 @@ export function chunkName(given: string): string {
 /** `library`: what the loaded code sees. */
 export function loadFunctions(library: Library): Record<'load' | 'loadstring', LuaFunction> {
   const load = (source: string, name: string): LuaResults => {
-    // the compiled code stays until the garbage collector has found it
-    allocate(source.length * 10);
-    spend(CHUNK_STEPS + source.length * STEPS_PER_BYTE);
+    spend(CHUNK_STEPS);
     try {
       return compile(source, chunkName(name), library);
     } catch (error) {
       if (error instanceof LuaSyntaxError) return [undefined, error.message];
+      // as in Lua, a lack of memory is a result here
+      if (error instanceof LuaError) return [undefined, error.value];
       throw error;
     }
   };
@@ -51,13 +50,13 @@ export function loadFunctions(library: Library): Record<'load' | 'loadstring', L
     load(...args: LuaValue[]): LuaResults {
       const read = checkFunction(args[0], 1, 'load', args.length);
       const name = args[1] === undefined ? '=(load)' : checkText(args[1], 2, 'load', args.length);
-      const parts: string[] = [];
+      let source = '';
       for (;;) {
         const part = first(callFromLibrary(read));
-        if (part === undefined || part === '') return load(parts.join(''), name);
+        if (part === undefined || part === '') return load(joinedText(source), name);
         if (typeof part !== 'string') return [undefined, 'reader function must return a string'];
         allocate(part.length);
-        parts.push(part);
+        source += part;
       }
     },
   };

@@ -5,7 +5,7 @@
  */
 
 import { grownLength } from '../lua/grown-length.ts';
-import { allocate, spend } from '../lua/limits.ts';
+import { allocate, checkArrayLength, spend } from '../lua/limits.ts';
 import { LuaError } from '../lua/lua-errors.ts';
 import type { LuaValue } from '../lua/lua-values.ts';
 import { doubleOf, floatOf, signed } from '../lua/number-bits.ts';
@@ -151,7 +151,7 @@ function array(count: number, slots: number): LuaTable {
   for (let i = 0; i < count; i++) {
     const element = value(slots + 2);
     if (element === undefined) hasHoles = true;
-    values.push(element);
+    checkArrayLength(values.push(element));
     if (at > countedUntil) countBytes();
   }
   return hasHoles ? withHoles(values) : new LuaTable(values);

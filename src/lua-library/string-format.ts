@@ -1,6 +1,6 @@
 /** string.format */
 import { badArgument, checkNumber, checkText } from '../lua/arguments.ts';
-import { allocate, allocateText, spend } from '../lua/limits.ts';
+import { allocate, allocateText, joinedText, spend } from '../lua/limits.ts';
 import { LuaError } from '../lua/lua-errors.ts';
 import type { LuaValue } from '../lua/lua-values.ts';
 import { type Conversion, formatFloat, formatSigned, formatUnsigned, padded } from './number-format.ts';
@@ -95,7 +95,7 @@ export function format(formatText: LuaValue, ...values: LuaValue[]): string {
       result += text;
     }
   }
-  return result;
+  return joinedText(result);
 }
 
 function formatValue(conversion: Conversion, value: LuaValue, number: number): string {

@@ -1,6 +1,6 @@
 /** The table `string` of Lua 5.1. */
 import { badArgument, checkFunction, checkInteger, checkText } from '../lua/arguments.ts';
-import { allocateText, spend } from '../lua/limits.ts';
+import { allocateText, joinedText, spend } from '../lua/limits.ts';
 import { LuaError } from '../lua/lua-errors.ts';
 import { isTrue, type LuaFunction, type LuaResults, type LuaValue, NO_RESULTS } from '../lua/lua-values.ts';
 import { LuaTable } from '../lua/table.ts';
@@ -15,6 +15,9 @@ import { convertPieces } from './text-pieces.ts';
 const MOST_STACK = 8000;
 /** Native code visits this many bytes in one step. */
 const BYTES_PER_STEP = 32;
+const REVERSED_BYTES = 64 * 1024;
+/** V8's search can take the product of both lengths for longer texts, and cannot be interrupted. */
+const MAX_SEARCHED_BYTES = 250;
 /** One of ^$*+?.([%- before the first zero byte. */
 const SPECIAL = /^[^\0^$*+?.([%-]*[\^$*+?.([%-]/;
 
@@ -57,7 +60,7 @@ function char(...codes: LuaValue[]): string {
     if (code < 0 || code > 255) badArgument(i + 1, 'char', 'invalid value');
     text += String.fromCharCode(code);
   }
-  return text;
+  return joinedText(text);
 }
 
 function rep(text: LuaValue, times: LuaValue): string {
@@ -66,14 +69,20 @@ function rep(text: LuaValue, times: LuaValue): string {
   const count = checkInteger(times, 2, 'rep', given) | 0;
   if (count <= 0 || subject === '') return '';
   allocateText(subject.length * count);
-  return subject.repeat(count);
+  return joinedText(subject.repeat(count));
 }
 
 function reverse(text: LuaValue): string {
   const subject = checkText(text, 1, 'reverse', arguments.length);
-  spend(subject.length);
-  allocateText(subject.length);
-  return Buffer.from(subject, 'latin1').reverse().toString('latin1');
+  let result = '';
+  // Node.js would keep a long string from a buffer outside of the heap, where it is not measured
+  for (let end = subject.length; end > 0; end -= REVERSED_BYTES) {
+    const piece = subject.slice(Math.max(end - REVERSED_BYTES, 0), end);
+    spend(piece.length);
+    allocateText(piece.length);
+    result += Buffer.from(piece, 'latin1').reverse().toString('latin1');
+  }
+  return joinedText(result);
 }
 
 /** Only the letters of ASCII have two cases in C, those of JavaScript's Latin-1 have, too. */
@@ -116,9 +125,19 @@ function find(text: LuaValue, patternText: LuaValue, from: LuaValue, isPlain: Lu
 }
 
 function findPlain(subject: string, searched: string, start: number): LuaResults {
-  const found = subject.indexOf(searched, start);
+  const found =
+    searched.length > MAX_SEARCHED_BYTES ? indexOfLong(subject, searched, start) : subject.indexOf(searched, start);
   spend((found < 0 ? subject.length - start : found - start) / BYTES_PER_STEP);
   return found < 0 ? undefined : [found + 1, found + searched.length];
+}
+
+function indexOfLong(subject: string, searched: string, start: number): number {
+  const head = searched.slice(0, MAX_SEARCHED_BYTES);
+  for (let at = subject.indexOf(head, start); at >= 0; at = subject.indexOf(head, at + 1)) {
+    if (subject.startsWith(searched, at)) return at;
+    spend(searched.length / BYTES_PER_STEP);
+  }
+  return -1;
 }
 
 function match(text: LuaValue, patternText: LuaValue, from: LuaValue): LuaResults {

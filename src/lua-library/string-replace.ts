@@ -1,6 +1,6 @@
 /** string.gsub */
 import { badArgument, checkInteger, checkText } from '../lua/arguments.ts';
-import { allocate, allocateText, spend } from '../lua/limits.ts';
+import { allocate, allocateText, joinedText, spend } from '../lua/limits.ts';
 import { callFromLibrary, LuaError } from '../lua/lua-errors.ts';
 import { first, isTrue, type LuaFunction, type LuaValue, typeName } from '../lua/lua-values.ts';
 import { textOfNumber } from '../lua/number-texts.ts';
@@ -58,8 +58,7 @@ export function gsub(
     if (pattern.isAnchored || from > subject.length) break;
   }
   if (count === 0) return [subject, 0];
-  allocateText(result.length + subject.length - copied, 0);
-  return [result + subject.slice(copied), count];
+  return [joinedText(result + subject.slice(copied)), count];
 }
 
 /** Text, and numbers of captures (from 0; -1: the whole match). */

@@ -1,6 +1,6 @@
 /** The library `table`. None of its functions calls metamethods of the table itself. */
 import { checkFunction, checkInt, checkTable, checkText, optionalInt } from '../lua/arguments.ts';
-import { allocateText, spend } from '../lua/limits.ts';
+import { joinedText, spend } from '../lua/limits.ts';
 import { callFromLibrary, LuaError } from '../lua/lua-errors.ts';
 import { first, type LuaResults, type LuaValue, NO_RESULTS, typeName } from '../lua/lua-values.ts';
 import { textOfNumber } from '../lua/number-texts.ts';
@@ -111,8 +111,7 @@ function concat(table: LuaValue, separator: LuaValue, from: LuaValue, to: LuaVal
     text = i === start ? part : text + between + part;
     spend(1);
   }
-  allocateText(text.length);
-  return text;
+  return joinedText(text);
 }
 
 function textOfElement(value: LuaValue, index: number): string {

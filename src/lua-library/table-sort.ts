@@ -79,8 +79,8 @@ function partition(table: LuaTable, low: number, high: number, pivotAt: number, 
   for (;;) {
     let left: LuaValue;
     let right: LuaValue;
-    while (less((left = table.get(++i)), pivot)) if (i > high) refuseOrder();
-    while (less(pivot, (right = table.get(--j)))) if (j < low) refuseOrder();
+    while (less((left = table.get(++i)), pivot)) pass(i <= high);
+    while (less(pivot, (right = table.get(--j)))) pass(j >= low);
     spend(2);
     if (j < i) break;
     exchange(table, i, left, j, right);
@@ -89,6 +89,8 @@ function partition(table: LuaTable, low: number, high: number, pivotAt: number, 
   return i;
 }
 
-function refuseOrder(): never {
-  throw new LuaError('invalid order function for sorting', 1);
+/** Counts an element that is on its side of the pivot already. */
+function pass(isInRange: boolean): void {
+  spend(1);
+  if (!isInRange) throw new LuaError('invalid order function for sorting', 1);
 }

@@ -1,11 +1,11 @@
-import { allocateText, spend } from '../lua/limits.ts';
+import { allocateText, joinedText, spend } from '../lua/limits.ts';
 
 const PIECE = 4096;
 const STEPS_PER_BYTE = 5;
 
 /** Applies a conversion that looks at each byte alone, piece by piece, so that the script can be ended in between. */
 export function convertPieces(text: string, convert: (piece: string) => string): string {
-  if (text.length <= PIECE) return convert(text);
+  if (text.length <= PIECE) return joinedText(convert(text));
   let result = '';
   for (let start = 0; start < text.length; start += PIECE) {
     spend(PIECE * STEPS_PER_BYTE);
@@ -13,5 +13,5 @@ export function convertPieces(text: string, convert: (piece: string) => string):
     allocateText(result.length + piece.length, piece.length);
     result += piece;
   }
-  return result;
+  return joinedText(result);
 }

@@ -5,8 +5,8 @@ import type { LuaFunction } from './lua-values.ts';
 const FILE = /^lua:\d+:/;
 const NOTE = /^[^(]*\(\/\*(>?)(:?)(\w*)\*\//;
 
-/** By file; lines from the first error on. */
-const codeOf = new Map<string, string | string[]>();
+const codeOf = new Map<string, string>();
+const fileOf = new WeakMap<LuaFunction, string>();
 const forgotten = new FinalizationRegistry<string>((file) => codeOf.delete(file));
 let lastFile = 0;
 
@@ -31,7 +31,18 @@ export function newFileName(chunk: string): string {
 /** Keeps the code of a file as long as the chunk's function exists. */
 export function keepCode(file: string, code: string, main: LuaFunction): void {
   codeOf.set(file, code);
+  fileOf.set(main, file);
   forgotten.register(main, file);
+}
+
+/** Forgets the code of a chunk at once. The registry would do it only after a collection and a turn of the event loop. */
+export function forgetCode(main: LuaFunction): void {
+  codeOf.delete(fileOf.get(main) ?? '');
+}
+
+/** The length of the JavaScript that a chunk was compiled to. */
+export function codeLength(main: LuaFunction): number {
+  return codeOf.get(fileOf.get(main) ?? '')?.length ?? 0;
 }
 
 export function isCompiled(frame: NodeJS.CallSite): boolean {
@@ -46,15 +57,18 @@ export function placeOf(frame: NodeJS.CallSite): Place | null {
 
 /** About the call that a frame of compiled code is in. */
 export function noteOf(frame: NodeJS.CallSite): CallNote {
-  const line = linesOf(frame.getFileName()!)[frame.getLineNumber()! - 1] ?? '';
+  const line = lineOf(codeOf.get(frame.getFileName()!) ?? '', frame.getLineNumber()!);
   const [, last, method, name] = NOTE.exec(line.slice(frame.getColumnNumber()! - 1)) ?? ['', '', '', ''];
   return { isLast: last !== '', isMethod: method !== '', name };
 }
 
-function linesOf(file: string): readonly string[] {
-  const code = codeOf.get(file) ?? [];
-  if (typeof code !== 'string') return code;
-  const lines = code.split('\n');
-  codeOf.set(file, lines);
-  return lines;
+/** `number` counts from 1. An array of all lines could take eight times the memory of the code. */
+function lineOf(code: string, number: number): string {
+  let start = 0;
+  for (let line = 1; line < number; line++) {
+    start = code.indexOf('\n', start) + 1;
+    if (start === 0) return '';
+  }
+  const end = code.indexOf('\n', start);
+  return code.slice(start, end < 0 ? code.length : end);
 }

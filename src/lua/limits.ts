@@ -5,22 +5,39 @@
  * Invariant 1: nothing that a script can reach runs for longer than about a millisecond without `spend`. Library functions that loop over
  *   strings or tables count, too.
  * Invariant 2: what ends a script (`SCRIPT_ENDED`) passes through pcall: only the engine catches it.
+ * Invariant 3: counts only decide when the heap and the stack are measured. A script fails by the measurement, never by a count
+ *   (rule "scripts are measured").
+ * Invariant 4: a string that was joined from others passes through `joinedText` before a script gets it.
  */
 import { constants } from 'node:buffer';
 import { getHeapStatistics } from 'node:v8';
 import { LuaError } from './lua-errors.ts';
-import type { LuaFunction } from './lua-values.ts';
+import type { LuaFunction, LuaValue } from './lua-values.ts';
 
 /** Steps between two looks at the clock: some 100 µs. */
 const STEPS_PER_LOOK = 20_000;
 /** Redis's Lua allows 20,000 nested calls. */
 export const MOST_DEPTH = 19_990;
 /** A script may allocate this much before the heap is measured. */
-const BYTES_PER_MEASUREMENT = 32 * 1024 * 1024;
+export const BYTES_PER_MEASUREMENT = 4 * 1024 * 1024;
 /** An operation that counts as one step may read or copy a whole text. Between two looks at the clock it may be this much. */
 const TEXT_BYTES_PER_LOOK = 32 * 1024 * 1024;
 /** Pcall can catch that memory is short. This many times as much ends the script. */
 const MOST_EXCESS = 1.25;
+/** So does a script that catches the error this many times in a row, because each time costs a collection of the whole heap. */
+const MAX_FAILED_COLLECTIONS = 3;
+/**
+ * A script can always get this part of the limit for itself. And a collection must leave as much free, because otherwise a script just
+ * below the limit would do nothing but collect garbage.
+ */
+const MARGIN_SHARE = 1 / 8;
+/** Joined strings up to this length need no attention: their parts take nearly as much memory as the copy does. */
+export const MAX_UNCOUNTED_TEXT = 256;
+/** Lists up to this length are within the stack that a nested call is assumed to need. */
+const MAX_UNCOUNTED_VALUES = 16;
+const VALUE_BYTES = 8;
+/** V8 ends the process when an array grows beyond about twice this length. */
+const MAX_ARRAY_LENGTH = 2 ** 26;
 
 /** Thrown to end a script from outside. No Lua code can catch it. */
 export const SCRIPT_ENDED = { toString: () => 'the script was ended' };
@@ -47,12 +64,26 @@ export const run = {
   calledByLibrary: null as LuaFunction | null,
   /** Bytes that may be allocated until the heap is measured. */
   bytes: BYTES_PER_MEASUREMENT,
+  /** `bytes` has been used up at least once. */
+  hasMeasured: false,
   /** False: the script must end. Called about every 100 µs. */
   mayGoOn: always,
   /** The heap must stay below this many bytes. */
   mostHeapBytes: Number.POSITIVE_INFINITY,
-  /** The engine sets it together with `mostHeapBytes`. */
-  collectGarbage: (): void => {},
+  /** The lowest measurement of the heap during this script. What is above it is the script's own. */
+  minHeapBytes: Number.POSITIVE_INFINITY,
+  /** Collections in a row after which an allocation still had no room. */
+  failedCollections: 0,
+  /** The engine sets it together with `mostHeapBytes`. It may stop as soon as `isEnough` returns true. */
+  collectGarbage: (_isEnough: () => boolean): void => {},
+  /** Bytes of joined strings that may still be left as references to their parts. */
+  lazyBytes: 0,
+  /** Values of long lists that may have been put on the stack since it was last measured. */
+  spreadValues: 0,
+  /** The script waits for the server. What is thrown there is no error of Lua: data may be half changed. */
+  isInServer: false,
+  /** `joinedText` stores a character here, so that V8 cannot leave out the read. */
+  lastCharacter: 0,
 };
 
 /** Called before a script starts, and after its end without `mayGoOn`. */
@@ -60,13 +91,23 @@ export function resetLimits(mayGoOn = always): void {
   run.mayGoOn = mayGoOn;
   run.steps = run.stepsPerLook = STEPS_PER_LOOK;
   run.bytes = BYTES_PER_MEASUREMENT;
-  hasCollected = false;
+  run.hasMeasured = false;
+  run.failedCollections = 0;
+  run.minHeapBytes = Number.POSITIVE_INFINITY;
+  run.lazyBytes = 0;
+  run.spreadValues = 0;
+  run.isInServer = false;
   run.depth = 0;
   run.below = 0;
   run.nested = 0;
   run.guards = 0;
   // it holds the variables of the last script
   run.calledByLibrary = null;
+}
+
+/** From here on the script cannot be ended from outside. */
+export function stopLooking(): void {
+  run.mayGoOn = always;
 }
 
 /** Counts steps of a library function: about one for each byte or element that it visits. */
@@ -86,24 +127,60 @@ export function overflow(): never {
   throw new LuaError('stack overflow', 2, 1);
 }
 
-/** So few nested calls leave enough stack, even if each has thousands of arguments. */
+/** So few nested calls take less than 3 MB of stack, not counting long lists of values. */
 const SHALLOW = 250;
-/** As arguments, a quarter of a megabyte of stack. */
+/** So many values take at most 4 MB of stack: a call can pass them through four functions. */
+const MAX_SPREAD_VALUES = 128 * 1024;
+/** As arguments, a quarter of a megabyte of stack. A command needs less. */
 const ROOM: readonly undefined[] = new Array(32_768).fill(undefined);
+/** This many times ROOM is enough for SHALLOW calls, MAX_SPREAD_VALUES and a command. A thread has four times as much at its start. */
+const AMPLE_ROOMS = 32;
+const STEPS_PER_ROOM = 5000;
 
-function takeRoom(): void {}
+let roomsLeft = 0;
+
+function takeRoom(): void {
+  run.steps -= STEPS_PER_ROOM;
+  if (roomsLeft-- > 0) Reflect.apply(takeRoom, undefined, ROOM);
+}
+
+/** Measures the stack by filling it. */
+function hasRooms(count: number): boolean {
+  roomsLeft = count;
+  try {
+    takeRoom();
+    return true;
+  } catch {
+    return false;
+  }
+}
 
 /**
  * Is there enough stack for a command of the server? If it became full inside of a command, that would leave data half changed.
  */
 export function hasRoom(): boolean {
-  if (run.depth + run.below <= SHALLOW) return true;
-  try {
-    Reflect.apply(takeRoom, undefined, ROOM);
-    return true;
-  } catch {
-    return false;
-  }
+  if (run.depth + run.below > SHALLOW) return hasRooms(1);
+  if (run.spreadValues <= MAX_SPREAD_VALUES) return true;
+  if (!hasRooms(AMPLE_ROOMS)) return hasRooms(1);
+  run.spreadValues = 0;
+  return true;
+}
+
+/** Counts a list of any length that is about to become arguments, results or elements of a table. Returns the list. */
+export function counted(values: readonly LuaValue[]): readonly LuaValue[] {
+  const { length } = values;
+  if (length <= MAX_UNCOUNTED_VALUES) return values;
+  checkArrayLength(length);
+  spend(length >> 3);
+  allocate(length * VALUE_BYTES);
+  // a look may measure the stack, and the values are not on it yet
+  run.spreadValues += length;
+  return values;
+}
+
+/** Throws "not enough memory" before an array becomes longer than V8 can bear. */
+export function checkArrayLength(length: number): void {
+  if (length > MAX_ARRAY_LENGTH) throw new LuaError('not enough memory', 0);
 }
 
 /** Counts bytes that a script has allocated, or is about to. */
@@ -118,6 +195,24 @@ export function allocateText(length: number, added = length): void {
   allocate(added);
 }
 
+/**
+ * Counts a string that was made with + or `repeat`, and returns it. V8 keeps such a string as references to its parts, and copies them when
+ * it is first read. No measurement would see that memory coming, so beyond `run.lazyBytes` the string is read at once.
+ */
+export function joinedText(text: string): string {
+  const { length } = text;
+  if (length <= MAX_UNCOUNTED_TEXT) return text;
+  allocateText(length);
+  if (length <= run.lazyBytes) run.lazyBytes -= length;
+  else run.lastCharacter = text.charCodeAt(0);
+  return text;
+}
+
+/** A copy of a short string, for what outlives a script: a part of a long string keeps all of that string alive. */
+export function detachedText(text: string): string {
+  return Buffer.from(text, 'latin1').toString('latin1');
+}
+
 /** The script has a text of this length. */
 export function noteText(length: number): void {
   if (length * run.stepsPerLook <= TEXT_BYTES_PER_LOOK) return;
@@ -126,31 +221,42 @@ export function noteText(length: number): void {
 }
 
 function measure(bytes: number): void {
-  if (isOverHeap(run.mostHeapBytes - bytes)) {
-    // so that the next allocation is measured again
-    run.bytes = 0;
-    throw new LuaError('not enough memory', 0);
-  }
+  run.hasMeasured = true;
   run.bytes = BYTES_PER_MEASUREMENT;
+  if (!isOverHeap(run.mostHeapBytes, bytes)) {
+    run.failedCollections = 0;
+    return;
+  }
+  if (bytes < run.mostHeapBytes) run.failedCollections++;
+  // so that the next allocation is measured again
+  run.bytes = 0;
+  throw new LuaError('not enough memory', 0);
 }
 
-/** True if the script must end because of its memory. JavaScript copies joined strings only when they are read, so `allocate` is not enough. */
+/** True if the script must end because of its memory: it has caught "not enough memory", or takes memory that nothing counts. */
 export function isHeapFull(): boolean {
-  return isOverHeap(run.mostHeapBytes * MOST_EXCESS);
+  return run.failedCollections >= MAX_FAILED_COLLECTIONS || isOverHeap(run.mostHeapBytes * MOST_EXCESS, 0);
 }
 
-/** Garbage may be that of earlier scripts, so it is collected before a script suffers from it; once, because that can take a second. */
-let hasCollected = false;
-
-function isOverHeap(limit: number): boolean {
-  if (heapBytes() <= limit) return false;
-  if (hasCollected) return true;
-  hasCollected = true;
-  run.collectGarbage();
-  return heapBytes() > limit;
+/** Would `bytes` more take the heap over `limit`? Garbage is collected before a script suffers from it. */
+function isOverHeap(limit: number, bytes: number): boolean {
+  const margin = limit * MARGIN_SHARE;
+  const used = heapBytes();
+  run.minHeapBytes = Math.min(run.minHeapBytes, used);
+  // what other clients keep on the heap must not stop a script that needs little
+  if (used + bytes <= Math.max(limit, run.minHeapBytes + margin)) return false;
+  const isEnough = (): boolean => {
+    const left = heapBytes();
+    run.minHeapBytes = Math.min(run.minHeapBytes, left);
+    return left + bytes <= Math.max(limit - margin, run.minHeapBytes + margin / 2);
+  };
+  if (bytes < limit) run.collectGarbage(isEnough);
+  // a collection takes long, so the next step looks at the clock
+  run.steps = 0;
+  return !isEnough();
 }
 
-function heapBytes(): number {
-  const { used_heap_size: own, external_memory: external } = getHeapStatistics();
-  return own + external;
+/** The used part of this thread's heap, with garbage. Buffers do not count: they are mostly those of other clients. */
+export function heapBytes(): number {
+  return getHeapStatistics().used_heap_size;
 }

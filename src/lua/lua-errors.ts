@@ -6,7 +6,7 @@
  * a line.
  */
 import { type CallNote, isCompiled, noteOf, type Place, placeOf } from './code-files.ts';
-import { MOST_DEPTH, overflow, run, spend } from './limits.ts';
+import { counted, joinedText, MOST_DEPTH, overflow, run, spend } from './limits.ts';
 import type { LuaFunction, LuaResults, LuaValue } from './lua-values.ts';
 
 const LIBRARY_CALL = 'callFromLibrary';
@@ -38,7 +38,7 @@ export class LuaError {
   constructor(value: LuaValue, level = 0, skipped = 0) {
     this.skipped = skipped;
     this.trace = run.guards > 0 ? null : stack(MOST_FRAMES, LuaError);
-    this.value = typeof value === 'string' && level > 0 ? where(level) + value : value;
+    this.value = typeof value === 'string' && level > 0 ? joinedText(where(level) + value) : value;
   }
 
   /** Where it was thrown. Null if no Lua code was running, or if pcall has caught it. */
@@ -147,7 +147,7 @@ export function callFromLibrary(this: unknown, f: LuaFunction, ...args: readonly
   if ((run.depth = depth + CALL_DEPTH) > MOST_DEPTH) overflow();
   run.nested = nested + 1;
   run.calledByLibrary = f;
-  const results = f.call(this, ...args);
+  const results = f.call(this, ...counted(args));
   run.depth = depth;
   run.nested = nested;
   return results;

@@ -6,14 +6,12 @@
  */
 
 import { withFirst } from './coroutine.ts';
-import { allocateText } from './limits.ts';
+import { joinedText } from './limits.ts';
 import { callMetamethod, LuaError, where } from './lua-errors.ts';
 import { first, isTrue, type LuaFunction, type LuaValue, typeName } from './lua-values.ts';
 import { numberOf, textOfNumber } from './number-texts.ts';
 import { checkKey, LuaTable } from './table.ts';
 
-/** Longer strings count as allocated memory. */
-const COUNTED_CHARACTERS = 4096;
 /** Lua gives up after this many tables that refer to each other by __index. */
 const MOST_LINKS = 100;
 
@@ -35,7 +33,7 @@ function operandError(text: string, value: LuaValue, name: string | undefined): 
   const called = name === undefined || name.length === at + 1 ? 'a' : `${name.slice(at + 1)} (a`;
   const message = `attempt to ${text} ${called} ${typeName(value)} value${called === 'a' ? '' : ')'}`;
   if (at < 0) throw new LuaError(message, 1);
-  throw new LuaError(where(1).replace(/\d+: $/, `${name!.slice(0, at)}: `) + message);
+  throw new LuaError(joinedText(where(1).replace(/\d+: $/, `${name!.slice(0, at)}: `) + message));
 }
 
 /** The name of the first (0) or second (1) of two operands. */
@@ -191,9 +189,7 @@ export function concat(a: LuaValue, b: LuaValue, names?: string): LuaValue {
   const left = typeof a === 'string' ? a : typeof a === 'number' ? textOfNumber(a) : null;
   const right = typeof b === 'string' ? b : typeof b === 'number' ? textOfNumber(b) : null;
   if (left === null || right === null) return concatOthers(a, b, names);
-  const result = left + right;
-  if (result.length > COUNTED_CHARACTERS) allocateText(result.length);
-  return result;
+  return joinedText(left + right);
 }
 
 function concatOthers(a: LuaValue, b: LuaValue, names?: string): LuaValue {

@@ -1,6 +1,6 @@
 /** Calls whose errors Lua code can catch. */
 import { checkAny } from './arguments.ts';
-import { run } from './limits.ts';
+import { counted, run } from './limits.ts';
 import { callFromLibrary, LuaError, PROTECTED, whereThrown } from './lua-errors.ts';
 import { first, type LuaFunction, type LuaResults, type LuaValue } from './lua-values.ts';
 import { callable, index } from './operators.ts';
@@ -11,8 +11,12 @@ const TOO_LARGE =
   /^(?:Invalid (?:string|array|typed array) length|(?:Map|Set) maximum size exceeded|Array buffer allocation failed)/;
 const TOO_DEEP = 'Maximum call stack size exceeded';
 
-/** The error of Lua that `thrown` is. Throws again what Lua code must not catch: the end of the script, and mistakes of our own. */
+/**
+ * The error of Lua that `thrown` is. Throws again what Lua code must not catch: the end of the script, mistakes of our own, and all that
+ * was thrown inside of a command.
+ */
 export function errorOf(thrown: unknown): LuaError {
+  if (run.isInServer) throw thrown;
   if (thrown instanceof LuaError) return thrown;
   if (thrown instanceof RangeError) {
     if (thrown.message === TOO_DEEP) return new LuaError(`${whereThrown(thrown)}stack overflow`);
@@ -43,7 +47,7 @@ export function callValue(f: LuaValue, ...args: readonly LuaValue[]): LuaResults
 
 /** The results of pcall and xpcall for a call that has succeeded. */
 function success(results: LuaResults): LuaResults {
-  return Array.isArray(results) ? [true, ...results] : [true, results as LuaValue];
+  return Array.isArray(results) ? [true, ...counted(results)] : [true, results as LuaValue];
 }
 
 export function pcall(f: LuaValue, ...args: readonly LuaValue[]): LuaResults {

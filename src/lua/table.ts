@@ -10,7 +10,7 @@
  */
 
 import { lastArrayKey } from './array-share.ts';
-import { allocate, spend } from './limits.ts';
+import { allocate, checkArrayLength, spend } from './limits.ts';
 import { LuaError } from './lua-errors.ts';
 import type { LuaValue } from './lua-values.ts';
 import { TableCursor } from './table-cursor.ts';
@@ -147,6 +147,7 @@ export class LuaTable {
   /** Sets the value behind the array's last one. */
   private append(value: LuaValue): void {
     if (value === undefined) return;
+    checkArrayLength(this.array.length);
     this.array.push(value);
     allocate(ELEMENT_BYTES);
     if (this.integers > 0) this.moveIntegers();
@@ -157,6 +158,7 @@ export class LuaTable {
     const { array } = this;
     const gap = key - array.length - 1;
     if (array.length >= FEWEST_GATHERED && (this.gaps + gap) * 4 <= key * 3) {
+      checkArrayLength(key);
       spend(gap);
       allocate((gap + 1) * ELEMENT_BYTES);
       this.gaps += gap;
@@ -221,6 +223,7 @@ export class LuaTable {
   insert(position: number, value: LuaValue): void {
     const { array } = this;
     spend((array.length - position) >> MOVED_PER_STEP_LOG2);
+    checkArrayLength(array.length);
     array.splice(position - 1, 0, value);
     allocate(ELEMENT_BYTES);
     if (this.integers > 0) this.moveIntegers();

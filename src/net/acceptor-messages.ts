@@ -2,6 +2,7 @@
 
 import { heldByMe } from '../../native-free-shm/latch-watch.ts';
 import { failed } from '../admin/settings-config.ts';
+import { enumWord } from '../admin/settings-table.ts';
 import { ERR } from '../command-api/errors.ts';
 import { reloadJournals } from '../data-set/journal-reload.ts';
 import type { FromWorker } from '../messages/thread-messages.ts';
@@ -28,7 +29,11 @@ export function acceptorHandlers(acceptor: Acceptor): MessageHandlers<FromWorker
       supervisor.send(worker, { kind: 'answer', session, reply });
   const handlers: MessageHandlers<FromWorker> = {
     'load-failed': ({ message }) => startup.fatal(`${CANNOT_LOAD}: ${message}`),
-    log: ({ level, text }) => log.line(level, text),
+    log: ({ level, text }) => {
+      // the line may directly follow a CONFIG SET of the level
+      log.setLevel(enumWord('loglevel', acceptor.settings.number('loglevel')));
+      log.line(level, text);
+    },
     'load-report': ({ worker, report }) => acceptor.router.noteReport(worker, report),
     'client-leaves': ({ from, to, client }) =>
       supervisor.send(acceptor.newConnections.pass(from, to), { kind: 'client-arrives', client }, [client.handle]),

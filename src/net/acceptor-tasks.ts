@@ -8,12 +8,13 @@ import { ROUND_MS } from './routing/load-meter.ts';
 export function acceptorTasks(acceptor: Acceptor): PeriodicTask[] {
   const { access, counters, samples, shutdown, saving, prefaulter, journalThreads, latchHolds, log, settings } =
     acceptor;
-  const { host, stream, fullSyncs, replicaWatch } = acceptor;
+  const { host, stream, fullSyncs, replicaWatch, runningScripts, clientRecords } = acceptor;
+  const usedBytes = (): number => access.liveBytes() + runningScripts.storedBytes + clientRecords.dynamicBytes();
   return [
     {
       name: 'sample counters for INFO',
       everyMs: 100,
-      run: (nowMs) => samples.sample(nowMs, counters, access.liveBytes(), settings.number('maxmemory')),
+      run: (nowMs) => samples.sample(nowMs, counters, usedBytes(), settings.number('maxmemory')),
     },
     { name: 'end the process if a shard is half changed', everyMs: 100, run: () => shutdown.checkShards() },
     { name: 'take snapshots at save points, rewrite journals', everyMs: 100, run: () => saving.tick() },

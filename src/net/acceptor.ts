@@ -85,6 +85,7 @@ export class Acceptor {
   readonly counters: ServerCounters;
   /** Of all workers, for reading. */
   readonly clientRecords: ClientRecords;
+  readonly runningScripts: RunningScripts;
   readonly samples: ServerSamples;
   readonly supervisor: Supervisor;
   readonly pool: WorkerPool;
@@ -161,7 +162,7 @@ export class Acceptor {
     const counters = (this.counters = new Counters(memory.counters, COUNTER_NAMES, workers + 1));
     this.samples = new ServerSamples(memory.samples);
     this.clientRecords = new ClientRecords(memory.clients, -1);
-    const runningScripts = new RunningScripts(memory.scripts);
+    const runningScripts = (this.runningScripts = new RunningScripts(memory.scripts));
     this.sockets = new SocketPassage(workerLinks[0].isLocal === true ? 'transfer' : socketWay());
     const supervisor = (this.supervisor = new Supervisor({
       onMessage: (message) => handleMessage(handlers, message, host),

@@ -24,7 +24,7 @@ export function workerContext(
   worker: WorkerThread,
   waiting: Pick<
     ServerContext,
-    'watches' | 'pasts' | 'blocked' | 'feedReaders' | 'users' | 'propagate' | 'raft' | 'slots'
+    'watches' | 'pasts' | 'blocked' | 'feedReaders' | 'users' | 'propagate' | 'raft' | 'slots' | 'usedBytes'
   >,
 ): ServerContext {
   const { start, access, durability } = worker;

@@ -23,6 +23,7 @@ export function copySettings(worker: WorkerThread): void {
   // then connections note every command
   if (worker.server.hotKeys.isActive) limits.loggedRequestBytes = limits.loggedReplyBytes = 0;
   readEvictionSettings(settings, worker.access.usage, executor.memory, worker.evictor);
+  worker.scripting.maxMemory = executor.memory.maxBytes;
   const clientBytes = settings.number('maxmemory-clients');
   // a percentage is stored as a negative number
   const limit = clientBytes >= 0 ? clientBytes : (executor.memory.maxBytes * -clientBytes) / 100;

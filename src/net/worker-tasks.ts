@@ -41,9 +41,12 @@ export function workerTasks(worker: WorkerThread): PeriodicTask[] {
       run: () => evictor.makeRoom(),
     },
     {
-      name: 'measure the memory of scripts',
+      name: 'free removed scripts, report libraries that cannot be loaded, measure the memory of both',
       everyMs: 1000,
       run: () => {
+        scripting.freeMemory();
+        // the other workers load a library when they need it, but free a deleted one here
+        if (worker.start.worker === 0 || scripting.libraries.heapBytes > 0) scripting.libraries.sync();
         counters[COUNTER.scriptHeapBytes] = scripting.heapBytes();
       },
     },

@@ -150,6 +150,7 @@ export class WorkerThread implements ConnectionThread {
     this.scripting = new ScriptRuntime(
       store,
       () => new CompiledEngine({ ...engineParts, host: this.dispatcher.scripts }),
+      (text) => control.logAt('warning', text),
     );
     this.pushes = this.makePushHub();
     this.keyMoves = new KeyMoves(this);

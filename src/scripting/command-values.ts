@@ -1,21 +1,28 @@
 /** Makes Lua values of the replies of commands, as Redis converts them. */
 
+import { allocate, checkArrayLength } from '../lua/limits.ts';
 import type { LuaValue } from '../lua/lua-values.ts';
 import { LuaTable } from '../lua/table.ts';
-import { textOf } from './byte-texts.ts';
+import { countedTextOf } from './byte-texts.ts';
 
 const CR = 13;
+const NO_BYTES = Buffer.alloc(0);
 
 /** Reads one reply after the other from a buffer. */
 export class CommandValues {
-  private buf: Buffer = Buffer.alloc(0);
+  private buf: Buffer = NO_BYTES;
   private pos = 0;
 
-  /** The value of the reply at buf[start]. */
+  /** The value of the reply at buf[start]. Throws "not enough memory" if the script has no room for it. */
   read(buf: Buffer, start: number): LuaValue {
     this.buf = buf;
     this.pos = start;
     return this.value();
+  }
+
+  /** Lets go of the last buffer, which may be large. */
+  release(): void {
+    this.buf = NO_BYTES;
   }
 
   private value(): LuaValue {
@@ -54,7 +61,7 @@ export class CommandValues {
     if (length < 0) return false;
     const start = this.pos;
     this.pos = start + length + 2;
-    return textOf(this.buf, start, start + length);
+    return countedTextOf(this.buf, start, start + length);
   }
 
   private line(): string {
@@ -62,12 +69,14 @@ export class CommandValues {
     let end = start;
     while (this.buf[end] !== CR) end++;
     this.pos = end + 2;
-    return textOf(this.buf, start, end);
+    return countedTextOf(this.buf, start, end);
   }
 
   private array(): LuaValue {
     const count = this.number();
     if (count < 0) return false;
+    checkArrayLength(count);
+    allocate(count * 8);
     const values = new Array<LuaValue>(count);
     for (let i = 0; i < count; i++) values[i] = this.value();
     return new LuaTable(values);
@@ -120,8 +129,8 @@ export class CommandValues {
     const start = this.pos;
     this.pos += length + 2;
     const parts = new LuaTable()
-      .with('format', textOf(this.buf, start, start + 3))
-      .with('string', textOf(this.buf, start + 4, start + length));
+      .with('format', countedTextOf(this.buf, start, start + 3))
+      .with('string', countedTextOf(this.buf, start + 4, start + length));
     return new LuaTable().with('verbatim_string', parts);
   }
 }

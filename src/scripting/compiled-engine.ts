@@ -3,25 +3,33 @@
  *
  * Invariant 1: when `ScriptHost.call` has returned false, SCRIPT_ENDED is thrown, which no Lua code can catch.
  */
-import { getHeapStatistics } from 'node:v8';
-import { collector } from '../env/compiler.ts';
-import { hasRoom, isHeapFull, noteText, resetLimits, run, SCRIPT_ENDED } from '../lua/limits.ts';
+import { codeLength, forgetCode } from '../lua/code-files.ts';
+import {
+  allocate,
+  BYTES_PER_MEASUREMENT,
+  hasRoom,
+  heapBytes,
+  isHeapFull,
+  resetLimits,
+  run,
+  SCRIPT_ENDED,
+} from '../lua/limits.ts';
 import { LuaError, runningLine } from '../lua/lua-errors.ts';
 import { first, type LuaFunction, type LuaValue } from '../lua/lua-values.ts';
 import { textOfNumber } from '../lua/number-texts.ts';
 import { errorOf } from '../lua/protected-call.ts';
 import { LuaTable } from '../lua/table.ts';
 import type { Library } from '../lua-compiler/bindings.ts';
-import { compile } from '../lua-compiler/compile.ts';
+import { compile, HEAP_BYTES_PER_CHARACTER } from '../lua-compiler/compile.ts';
 import { LuaSyntaxError } from '../lua-compiler/lexer.ts';
 import { baseFunctions } from '../lua-library/base-library.ts';
 import { resetJsonSettings } from '../lua-library/json-library.ts';
 import { seedRandom } from '../lua-library/math-library.ts';
 import type { Args } from '../resp/args.ts';
 import type { ReplyWriter } from '../resp/reply-writer.ts';
-import { textOf } from './byte-texts.ts';
+import { countedTextOf } from './byte-texts.ts';
 import {
-  type LibraryFunction,
+  type LoadedLibrary,
   OUTCOME,
   type ScriptEngine,
   type ScriptError,
@@ -31,6 +39,7 @@ import {
 import { FunctionLoader, type Registered } from './function-loader.ts';
 import { loadingGlobals, scriptLibrary } from './lua-environment.ts';
 import { IS_COUNTED, RedisLibrary } from './redis-library.ts';
+import { ScriptHeap } from './script-heap.ts';
 import { writeResult } from './script-results.ts';
 
 const SCRIPT = 'user_script';
@@ -41,14 +50,18 @@ const LOOK_MS = 1;
 const NOT_LOOKED = -1;
 /** Level of the log. */
 const WARNING = 3;
-/** The code of a library has this long to register its functions, as in Redis. */
-const MOST_LOAD_MS = 500;
 const LOAD_TIMEOUT = 'ERR Error registering functions: FUNCTION LOAD timeout';
-/** Measured: what a compiled script adds to the heap, at least and for each byte of its source. */
+/** SCRIPT KILL cannot reach the compiler, so it has a timeout. The largest usual source needs a tenth of it. */
+const COMPILE_TIMEOUT_MS = 10_000;
+const COMPILE_TIMEOUT = 'the source takes too long to compile';
+const IS_RUNNING = 'a script is running';
+/** Measured: the least that a compiled script adds to the heap. */
 const BYTES_PER_SCRIPT = 3000;
-const BYTES_PER_SOURCE_BYTE = 4;
-/** Scripts may fill this part of the thread's heap. */
-const HEAP_SHARE = 0.5;
+/** These are parts of the heap that scripts may use. */
+const CODE_SHARE = 1 / 8;
+const LAZY_TEXT_SHARE = 1 / 8;
+/** The text of an error is copied several times on its way to the client, so a longer one is cut off. */
+const MAX_ERROR_LENGTH = 1024 * 1024;
 
 export interface EngineParts {
   host: ScriptHost;
@@ -59,91 +72,108 @@ export interface EngineParts {
   hasFixedRandom?: true;
 }
 
-interface LoadedLibrary {
+interface CompiledLibrary {
+  readonly main: LuaFunction;
   readonly functions: readonly Registered[];
-  readonly sourceBytes: number;
 }
 
 export class CompiledEngine implements ScriptEngine {
   readonly failure: ScriptFailure = { text: '', line: 0 };
   readonly error: ScriptError = { isCounted: false };
+  readonly maxCodeBytes: number;
+  isRunning = false;
   private readonly parts: EngineParts;
+  private readonly heap = new ScriptHeap();
   private readonly loader = new FunctionLoader();
   private readonly redis: RedisLibrary;
   private readonly library: Library;
   private readonly loading: Library;
   private readonly scripts = new Map<string, LuaFunction>();
-  private readonly libraries = new Map<string, LoadedLibrary>();
+  private readonly libraries = new Map<string, CompiledLibrary>();
   private readonly functions = new Map<string, LuaFunction>();
-  private sourceBytes = 0;
   private lookedMs = 0;
-  private loadEndsMs = Number.POSITIVE_INFINITY;
+  private isCompiling = false;
+  /** When the compiler or the code of a library runs out of time. */
+  private endsMs = Number.POSITIVE_INFINITY;
 
   constructor(parts: EngineParts) {
     this.parts = parts;
     this.redis = new RedisLibrary(parts.host, parts.version, this.loader.register);
     this.library = scriptLibrary(this.redis.table, this.redis.withoutResults);
     this.loading = { ...this.library, mainGlobals: loadingGlobals(this.redis.loadTable) };
-    run.mostHeapBytes = getHeapStatistics().heap_size_limit * HEAP_SHARE;
-    run.collectGarbage = () => collector()();
+    this.maxCodeBytes = Math.floor(this.heap.maxBytes * CODE_SHARE);
   }
 
-  heapBytes(): number {
-    const count = this.scripts.size + this.libraries.size;
-    let bytes = this.sourceBytes;
-    for (const library of this.libraries.values()) bytes += library.sourceBytes;
-    return count * BYTES_PER_SCRIPT + bytes * BYTES_PER_SOURCE_BYTE;
+  monotonicMs(): number {
+    return this.parts.steadyMs();
+  }
+
+  /** Compiles under the limits of a script. Returns the chunk's function, or the error. */
+  private compile(source: Buffer, chunk: string, library: Library): LuaFunction | string {
+    if (this.isRunning) return IS_RUNNING;
+    this.begin();
+    this.isCompiling = true;
+    this.endsMs = this.parts.steadyMs() + COMPILE_TIMEOUT_MS;
+    try {
+      return compile(countedTextOf(source, 0, source.length), chunk, library);
+    } catch (thrown) {
+      if (thrown instanceof LuaSyntaxError) return thrown.message.slice(0, MAX_ERROR_LENGTH);
+      return thrown === SCRIPT_ENDED ? (this.shortage ?? COMPILE_TIMEOUT) : String(this.errorOf(thrown).value);
+    } finally {
+      this.isCompiling = false;
+      this.end();
+    }
   }
 
   // ---- scripts
 
-  define(name: string, source: Buffer): string | null {
-    if (this.scripts.has(name)) return null;
-    try {
-      this.scripts.set(name, compile(source.toString('latin1'), SCRIPT, this.library));
-    } catch (error) {
-      return error instanceof LuaSyntaxError ? error.message : String(this.errorOf(error).value);
-    }
-    this.sourceBytes += source.length;
-    return null;
+  define(name: string, source: Buffer): number | string {
+    const main = this.compile(source, SCRIPT, this.library);
+    if (typeof main === 'string') return main;
+    this.scripts.set(name, main);
+    return codeBytes(main, source);
   }
 
-  isDefined(name: string): boolean {
-    return this.scripts.has(name);
-  }
-
-  forgetScripts(): void {
-    this.scripts.clear();
-    this.sourceBytes = 0;
+  forgetScript(name: string): void {
+    const main = this.scripts.get(name);
+    if (main !== undefined) forgetCode(main);
+    this.scripts.delete(name);
   }
 
   run(name: string, args: Args, firstKey: number, keys: number, reply: ReplyWriter): number {
     const { globals } = this.library;
     this.begin();
-    globals.replace('KEYS', tableOf(args, firstKey, firstKey + keys));
-    globals.replace('ARGV', tableOf(args, firstKey + keys, args.count));
-    const outcome = this.execute(this.scripts.get(name)!, [], reply);
-    // functions of libraries have the same globals
-    globals.replace('KEYS', undefined);
-    globals.replace('ARGV', undefined);
-    return outcome;
-  }
-
-  /** After `begin`. */
-  private execute(f: LuaFunction, values: readonly LuaValue[], reply: ReplyWriter): number {
+    // a function gets no such allowance, because its strings can outlive the call
+    run.lazyBytes = this.heap.maxBytes * LAZY_TEXT_SHARE;
     try {
-      const result = first(f(...values));
-      this.noteCounted(result);
-      writeResult(result, reply, this.redis.resp);
-      return OUTCOME.done;
+      globals.replace('KEYS', tableOf(args, firstKey, firstKey + keys));
+      globals.replace('ARGV', tableOf(args, firstKey + keys, args.count));
+      return this.answer(first(this.scripts.get(name)!()), reply);
     } catch (thrown) {
       return this.fail(thrown);
     } finally {
-      resetLimits();
+      // functions of libraries have the same globals
+      globals.replace('KEYS', undefined);
+      globals.replace('ARGV', undefined);
+      this.end();
     }
   }
 
+  private answer(result: LuaValue, reply: ReplyWriter): number {
+    this.noteCounted(result);
+    writeResult(result, reply, this.redis.resp);
+    return OUTCOME.done;
+  }
+
+  private end(): void {
+    this.isRunning = false;
+    this.endsMs = Number.POSITIVE_INFINITY;
+    this.redis.releaseBuffers();
+    resetLimits();
+  }
+
   private begin(): void {
+    this.isRunning = true;
     this.failure.text = '';
     this.failure.line = 0;
     this.error.isCounted = false;
@@ -168,15 +198,16 @@ export class CompiledEngine implements ScriptEngine {
     this.lookedMs = nowMs;
     // without room for the commands of other clients it could stay there for good
     this.shortage = isHeapFull() ? 'not enough memory' : hasRoom() ? null : 'stack overflow';
-    this.redis.isInServer = true;
-    this.hasEnded = this.shortage !== null || !this.parts.host.runsOn() || nowMs > this.loadEndsMs;
-    this.redis.isInServer = false;
+    run.isInServer = true;
+    this.hasEnded = this.shortage !== null || nowMs > this.endsMs || !(this.isCompiling || this.parts.host.runsOn());
+    run.isInServer = false;
     if (this.hasEnded && this.shortage === null) this.redis.endLine = runningLine();
     return !this.hasEnded;
   };
 
   /** Notes why a script has failed. Returns its OUTCOME. */
   private fail(thrown: unknown): number {
+    if (run.isInServer) throw thrown;
     if (this.shortage !== null) {
       this.failure.text = `ERR ${this.shortage}`;
       return OUTCOME.failed;
@@ -194,7 +225,6 @@ export class CompiledEngine implements ScriptEngine {
 
   /** A mistake in the compiler or the library ends only the script: outside of the server's own code no data is half changed. */
   private errorOf(thrown: unknown): LuaError {
-    if (this.redis.isInServer) throw thrown;
     try {
       return errorOf(thrown);
     } catch {
@@ -209,49 +239,85 @@ export class CompiledEngine implements ScriptEngine {
 
   // ---- functions
 
-  loadLibrary(name: string, code: Buffer): LibraryFunction[] | string {
+  loadLibrary(code: Buffer, timeoutMs: number): LoadedLibrary | string {
+    const main = this.compile(code, FUNCTION, this.loading);
+    if (typeof main === 'string') return `ERR Error compiling function: ${main}`;
+    const heapBefore = heapBytes();
+    const functions = this.register(main, timeoutMs);
+    if (typeof functions === 'string') {
+      forgetCode(main);
+      return functions;
+    }
+    const variableBytes = Math.max(heapBytes() - heapBefore, 0);
+    this.heap.noteCall(variableBytes);
+    return {
+      functions: functions.map(({ name, description, flags }) => ({ name, description, flags })),
+      bytes: codeBytes(main, code) + variableBytes,
+      install: (library) => {
+        this.libraries.set(library, { main, functions });
+        for (const { name, callback } of functions) this.functions.set(name, callback);
+      },
+      discard: () => forgetCode(main),
+    };
+  }
+
+  /** Runs the code of a library. Returns what it has registered, or the error. */
+  private register(main: LuaFunction, timeoutMs: number): Registered[] | string {
     this.begin();
-    this.loadEndsMs = this.parts.steadyMs() + MOST_LOAD_MS;
+    this.endsMs = this.parts.steadyMs() + timeoutMs;
     try {
-      const main = compile(code.toString('latin1'), FUNCTION, this.loading);
-      const found = this.loader.load(() => void main());
-      this.forgetLibrary(name);
-      this.libraries.set(name, { functions: found, sourceBytes: code.length });
-      // a name that another library has stays there: then the caller refuses this one
-      for (const { name: own, callback } of found) if (!this.functions.has(own)) this.functions.set(own, callback);
-      return found.map(({ name, description, flags }) => ({ name, description, flags }));
+      return this.loader.load(() => void main());
     } catch (thrown) {
-      if (thrown instanceof LuaSyntaxError) return `ERR Error compiling function: ${thrown.message}`;
       if (this.fail(thrown) !== OUTCOME.failed) return LOAD_TIMEOUT;
       return `ERR Error registering functions: ${this.failure.text}`;
     } finally {
-      resetLimits();
-      this.loadEndsMs = Number.POSITIVE_INFINITY;
+      this.end();
     }
   }
 
   forgetLibrary(name: string): void {
-    for (const { name: own, callback } of this.libraries.get(name)?.functions ?? [])
-      if (this.functions.get(own) === callback) this.functions.delete(own);
+    const library = this.libraries.get(name);
+    if (library === undefined) return;
+    for (const one of library.functions) this.functions.delete(one.name);
+    forgetCode(library.main);
     this.libraries.delete(name);
+  }
+
+  retainsTooMuch(): boolean {
+    return this.heap.isOverRetained();
+  }
+
+  collectLibraries(): void {
+    this.heap.collect();
   }
 
   callFunction(name: string, args: Args, firstKey: number, keys: number, reply: ReplyWriter): number {
     this.begin();
-    const values = [tableOf(args, firstKey, firstKey + keys), tableOf(args, firstKey + keys, args.count)];
-    return this.execute(this.functions.get(name)!, values, reply);
+    try {
+      const f = this.functions.get(name)!;
+      const result = f(tableOf(args, firstKey, firstKey + keys), tableOf(args, firstKey + keys, args.count));
+      return this.answer(first(result), reply);
+    } catch (thrown) {
+      return this.fail(thrown);
+    } finally {
+      // a call that has looked at the clock or the heap may have allocated any amount
+      const isShort = this.lookedMs === NOT_LOOKED && !run.hasMeasured;
+      this.heap.noteCall(BYTES_PER_MEASUREMENT - (isShort ? run.bytes : 0));
+      this.end();
+    }
   }
+}
+
+/** Heap that a compiled chunk takes. Its long strings keep the source alive. */
+function codeBytes(main: LuaFunction, source: Buffer): number {
+  return BYTES_PER_SCRIPT + codeLength(main) * HEAP_BYTES_PER_CHARACTER + source.length;
 }
 
 /** Arguments from `start` to before `end`, as an array of strings. */
 function tableOf(args: Args, start: number, end: number): LuaTable {
+  allocate((end - start) * 8);
   const values = new Array<LuaValue>(end - start);
-  let longest = 0;
-  for (let i = start; i < end; i++) {
-    values[i - start] = textOf(args.buf, args.starts[i], args.ends[i]);
-    longest = Math.max(longest, args.ends[i] - args.starts[i]);
-  }
-  noteText(longest);
+  for (let i = start; i < end; i++) values[i - start] = countedTextOf(args.buf, args.starts[i], args.ends[i]);
   return new LuaTable(values);
 }
 
@@ -259,7 +325,7 @@ function textOfError({ value }: LuaError): string {
   if (value instanceof LuaTable) {
     const text = value.field('err');
     if (typeof text === 'number') return textOfNumber(text);
-    return typeof text === 'string' ? text : 'ERR unknown error';
+    return typeof text === 'string' ? text.slice(0, MAX_ERROR_LENGTH) : 'ERR unknown error';
   }
-  return `ERR ${baseFunctions.tostring(value)}`;
+  return `ERR ${(baseFunctions.tostring(value) as string).slice(0, MAX_ERROR_LENGTH)}`;
 }

@@ -66,25 +66,40 @@ export interface LibraryFunction {
   flags: string[];
 }
 
+/** A library whose code has run. The caller either installs or discards it. */
+export interface LoadedLibrary {
+  readonly functions: readonly LibraryFunction[];
+  /** Heap that its code and its variables take. */
+  readonly bytes: number;
+  /** Makes its functions callable. No other library may have this name, or a function with the same name as one of these. */
+  install(name: string): void;
+  discard(): void;
+}
+
 export interface ScriptEngine {
   /** Why the last run failed. */
   readonly failure: ScriptFailure;
   /** About the error of the last run, if there was one. */
   readonly error: ScriptError;
-  /** Memory that scripts, functions and their data use. Not while a script runs. */
-  heapBytes(): number;
-  /** Compiles a script under a name (its SHA1). Returns null, or the compiler's error. */
-  define(name: string, source: Buffer): string | null;
-  isDefined(name: string): boolean;
-  /** Forgets all scripts. */
-  forgetScripts(): void;
+  /** Heap that compiled scripts may take together. Libraries may take as much again. */
+  readonly maxCodeBytes: number;
+  /** A script is running, or a library is being loaded. Nothing can be compiled or run meanwhile. */
+  readonly isRunning: boolean;
+  monotonicMs(): number;
+  /** Compiles a script under a name (its SHA1). Returns the bytes of heap that it takes, or the compiler's error. */
+  define(name: string, source: Buffer): number | string;
+  forgetScript(name: string): void;
   /**
    * Runs a script. KEYS are `keys` arguments from `first` on, ARGV all after them. Writes the reply to `reply`. Returns an OUTCOME.
    */
   run(name: string, args: Args, first: number, keys: number, reply: ReplyWriter): number;
-  /** Runs the code of a library. Returns the functions that it registers, or why it is refused. */
-  loadLibrary(name: string, code: Buffer): LibraryFunction[] | string;
+  /** Compiles a library and runs its code for at most `timeoutMs`. Returns it, or why it is refused. */
+  loadLibrary(code: Buffer, timeoutMs: number): LoadedLibrary | string;
   forgetLibrary(name: string): void;
+  /** Do the variables of libraries take so much of the heap that scripts have too little? Cheap, unless the heap is nearly full. */
+  retainsTooMuch(): boolean;
+  /** Frees the memory of forgotten libraries, after `retainsTooMuch`. */
+  collectLibraries(): void;
   /** Like `run`, for a function of a loaded library. */
   callFunction(name: string, args: Args, first: number, keys: number, reply: ReplyWriter): number;
 }

@@ -1,5 +1,6 @@
 /** redis.register_function: collects the functions of a library while its code runs. */
 
+import { allocate, detachedText } from '../lua/limits.ts';
 import { type LuaFunction, type LuaValue, NO_RESULTS } from '../lua/lua-values.ts';
 import { LuaTable, TableCursor } from '../lua/table.ts';
 import type { LibraryFunction } from './engine.ts';
@@ -11,6 +12,8 @@ const BAD_NAME =
   'ERR Library names can only contain letters, numbers, or underscores(_) and must be at least one character long';
 const ONE_ARGUMENT =
   'ERR calling redis.register_function with a single argument is only applicable to Lua table (representing named arguments).';
+/** There are only five, but a library could repeat them. */
+const MAX_FLAGS = 32;
 
 /** A registered function with its code. */
 export interface Registered extends LibraryFunction {
@@ -18,18 +21,18 @@ export interface Registered extends LibraryFunction {
 }
 
 export class FunctionLoader {
-  private found: Registered[] | null = null;
+  private found: Map<string, Registered> | null = null;
 
   /** Runs the code of a library, and returns what it has registered. */
   load(run: () => void): Registered[] {
-    const found: Registered[] = [];
+    const found = new Map<string, Registered>();
     this.found = found;
     try {
       run();
     } finally {
       this.found = null;
     }
-    return found;
+    return [...found.values()];
   }
 
   readonly register: LuaFunction = (...values: LuaValue[]) => {
@@ -37,8 +40,11 @@ export class FunctionLoader {
     if (found === null) return fail(NOT_LOADING);
     const one = registeredBy(values);
     if (!isLibraryName(one.name)) fail(BAD_NAME);
-    if (found.some(({ name }) => name === one.name)) fail('ERR Function already exists in the library');
-    found.push(one);
+    if (found.has(one.name)) fail('ERR Function already exists in the library');
+    const { name, description } = one;
+    allocate(name.length + (description?.length ?? 0));
+    // the texts are kept even while the library's code is not
+    found.set(name, { ...one, name: detachedText(name), description: description && detachedText(description) });
     return NO_RESULTS;
   };
 }
@@ -82,6 +88,7 @@ function textOf(key: string, value: LuaValue): string {
 function flagsOf(value: LuaValue): string[] {
   if (!(value instanceof LuaTable))
     return fail('ERR flags argument to redis.register_function must be a table representing function flags');
+  if (value.array.length > MAX_FLAGS) return fail('ERR too many flags given');
   return value.array.map((flag) =>
     (SCRIPT_FLAGS as readonly LuaValue[]).includes(flag) ? (flag as string) : fail('ERR unknown flag given'),
   );

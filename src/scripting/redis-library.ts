@@ -1,6 +1,6 @@
 /** The table `redis` that scripts see. */
 import { createHash } from 'node:crypto';
-import { allocate, allocateText, hasRoom, SCRIPT_ENDED } from '../lua/limits.ts';
+import { allocate, detachedText, hasRoom, joinedText, run, SCRIPT_ENDED, spend } from '../lua/limits.ts';
 import { LuaError, runningLine } from '../lua/lua-errors.ts';
 import { type LuaFunction, type LuaValue, NO_RESULTS } from '../lua/lua-values.ts';
 import { argumentText, numberOf, textOfNumber } from '../lua/number-texts.ts';
@@ -22,8 +22,11 @@ const FIRST_BYTES = 16 * 1024;
 const KEPT_BYTES = 1024 * 1024;
 /** Scripts may spell a name in very many ways (GET, Get, gEt …): only the first ones are remembered. */
 const MOST_NAMES = 1000;
-/** Larger replies count as allocated memory. */
-const COUNTED_BYTES = 4096;
+/** A command takes about as long as this many steps, and one more for each BYTES_PER_STEP of its reply. */
+const COMMAND_STEPS = 50;
+const BYTES_PER_STEP = 16;
+/** Redis cuts the lines of its log at this length, too. */
+const MAX_LOG_LENGTH = 1023;
 /** By number: debug, verbose, notice, warning. */
 const LOG_LEVELS = 4;
 
@@ -33,8 +36,6 @@ export const IS_COUNTED = 'ignore_error_stats_update';
 export class RedisLibrary {
   /** The version of redis.setresp. */
   resp: 2 | 3 = 2;
-  /** The script waits for the server. */
-  isInServer = false;
   /** Where the server has ended the script. */
   endLine = 0;
   /** For scripts and functions. */
@@ -66,29 +67,38 @@ export class RedisLibrary {
     const { replies, args } = this;
     replies.resp = this.resp;
     const mark = replies.mark();
+    replies.most = mark + run.mostHeapBytes;
     if (!hasRoom()) throw new LuaError('stack overflow', 1);
-    this.isInServer = true;
+    run.isInServer = true;
     const isAnswered = this.host.call(args, replies, this.commandOf(values[0] as string));
-    this.isInServer = false;
+    run.isInServer = false;
     if (!isAnswered) {
       this.endLine = runningLine();
       throw SCRIPT_ENDED;
     }
     const isError = replies.buf[mark] === MINUS;
-    const value = needsValue || isError ? this.values.read(replies.buf, mark) : undefined;
-    const { pos } = replies;
+    const { buf, pos, isCut } = replies;
+    // the conversion can fail, so the writer is rewound first; the bytes stay until the next command
     replies.rewind(mark);
-    if (pos - mark > COUNTED_BYTES) allocateText(pos - mark);
-    if (this.buf.length > KEPT_BYTES) this.buf = Buffer.allocUnsafeSlow(FIRST_BYTES);
+    if (isCut && (needsValue || isError)) throw new LuaError('not enough memory');
+    const value = needsValue || isError ? this.values.read(buf, mark) : undefined;
     if (isError) (value as LuaTable).set(IS_COUNTED, true);
+    spend(COMMAND_STEPS + Math.floor((pos - mark) / BYTES_PER_STEP));
     return value;
+  }
+
+  /** Lets go of large buffers, at the end of a script. */
+  releaseBuffers(): void {
+    if (this.buf.length > KEPT_BYTES) this.args.buf = this.buf = Buffer.allocUnsafeSlow(FIRST_BYTES);
+    this.replies.rewind(0);
+    this.values.release();
   }
 
   private commandOf(name: string): KnownCommand | null {
     const known = this.commands.get(name);
     if (known !== undefined) return known;
     const found = this.host.find(this.args);
-    if (found !== null && this.commands.size < MOST_NAMES) this.commands.set(name, found);
+    if (found !== null && this.commands.size < MOST_NAMES) this.commands.set(detachedText(name), found);
     return found;
   }
 
@@ -117,7 +127,8 @@ export class RedisLibrary {
   }
 
   private grow(used: number, bytes: number): void {
-    allocate(bytes * 2);
+    // the buffer is outside of the heap, but may be no larger than what the script could allocate
+    allocate(bytes);
     const larger = Buffer.allocUnsafeSlow(bytes * 2);
     this.buf.copy(larger, 0, 0, used);
     this.buf = larger;
@@ -189,7 +200,7 @@ export class RedisLibrary {
         const [text] = values;
         if (values.length !== 1 || typeof text !== 'string') return errorTable(WRONG_ARGUMENTS);
         const bare = text.startsWith('-') ? text.slice(1) : text;
-        return errorTable(bare.includes(' ') ? bare : `ERR ${bare}`);
+        return errorTable(bare.includes(' ') ? bare : joinedText(`ERR ${bare}`));
       },
       status_reply: (...values: LuaValue[]) => {
         const [text] = values;
@@ -212,9 +223,10 @@ export class RedisLibrary {
     if (level < 0 || level >= LOG_LEVELS) fail('ERR Invalid debug level.');
     const texts = words.flatMap((word) => {
       if (typeof word === 'number') return [textOfNumber(word)];
-      return typeof word === 'string' ? [word] : [];
+      return typeof word === 'string' ? [word.slice(0, MAX_LOG_LENGTH)] : [];
     });
-    this.host.log(Math.trunc(level), texts.join(' '));
+    spend(COMMAND_STEPS * values.length);
+    this.host.log(Math.trunc(level), texts.slice(0, MAX_LOG_LENGTH).join(' ').slice(0, MAX_LOG_LENGTH));
     return NO_RESULTS;
   }
 }

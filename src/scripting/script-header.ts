@@ -14,6 +14,13 @@ export interface ScriptHeader {
 
 const NO_HEADER: ScriptHeader = { exists: false, flags: new Set() };
 
+/** The words of a longer first line could fill the heap. */
+const MAX_HEADER_BYTES = 64 * 1024;
+
+function hasFirstLine(source: Buffer): boolean {
+  return source.subarray(0, MAX_HEADER_BYTES).includes(10);
+}
+
 function firstLine(source: Buffer): string {
   const end = source.indexOf(10);
   return source.toString('latin1', 0, end < 0 ? source.length : end).replace(/\r$/, '');
@@ -30,7 +37,7 @@ function wordsOf(source: Buffer): string[] {
 /** The header of a script, or Redis's error. */
 export function scriptHeader(source: Buffer): ScriptHeader | string {
   if (source[0] !== 35 || source[1] !== 33) return NO_HEADER;
-  if (source.indexOf(10) < 0) return 'ERR Invalid script shebang';
+  if (!hasFirstLine(source)) return 'ERR Invalid script shebang';
   const [engine, ...words] = wordsOf(source);
   if (engine !== '#!lua') return `ERR Unexpected engine in script shebang: ${engine ?? ''}`;
   const flags = new Set<string>();
@@ -55,7 +62,7 @@ export function withoutHeader(source: Buffer): Buffer {
 /** The name of a library by its header, or Redis's error. */
 export function libraryName(code: Buffer): { name: string } | string {
   if (code[0] !== 35 || code[1] !== 33) return 'ERR Missing library metadata';
-  if (code.indexOf(10) < 0) return 'ERR Invalid library metadata';
+  if (!hasFirstLine(code)) return 'ERR Invalid library metadata';
   const [engine, ...words] = wordsOf(code);
   let name: string | null = null;
   for (const word of words) {

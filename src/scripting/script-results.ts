@@ -1,5 +1,7 @@
 /** Writes what a script returns as the reply of its client, as Redis converts it. */
 
+import { allocate, run, spend, stopLooking } from '../lua/limits.ts';
+import { LuaError } from '../lua/lua-errors.ts';
 import type { LuaValue } from '../lua/lua-values.ts';
 import { LuaTable, TableCursor } from '../lua/table.ts';
 import type { ReplyWriter } from '../resp/reply-writer.ts';
@@ -7,24 +9,63 @@ import type { ReplyWriter } from '../resp/reply-writer.ts';
 /** Redis has a similar limit, because of its stack. */
 const MOST_DEPTH = 1000;
 const MOST_INTEGER = 2 ** 63;
+/** The longest string of V8 fits, with room to spare. */
+const MAX_RESULT_BYTES = 768 * 1024 * 1024;
+/** A header, or a value that is no string, takes about this much. */
+const VALUE_BYTES = 8;
+const VALUE_STEPS = 4;
+const TOO_DEEP = -1;
 
-/** `scriptResp`: the version of redis.setresp. In version 2, true is 1 and false is null. */
+/**
+ * `scriptResp`: the version of redis.setresp. In version 2, true is 1 and false is null.
+ *
+ * A table can occur in a result many times, so the reply can be far larger than the script's memory. It is therefore sized first, which
+ * counts steps. Throws "not enough memory" if it is too large.
+ */
 export function writeResult(value: LuaValue, reply: ReplyWriter, scriptResp: 2 | 3): void {
-  const mark = reply.mark();
-  if (write(value, reply, scriptResp, 0)) return;
-  reply.rewind(mark);
-  reply.error('ERR reached lua stack limit');
+  if (value instanceof LuaTable) {
+    if (addSize(value, 0, 0) === TOO_DEEP) return reply.error('ERR reached lua stack limit');
+    // a look at the clock serves other clients, which must not happen in the middle of a reply
+    stopLooking();
+  }
+  write(value, reply, scriptResp);
 }
 
-/** False: tables are nested too deeply. */
-function write(value: LuaValue, reply: ReplyWriter, resp: 2 | 3, depth: number): boolean {
+/** Returns `bytes` plus the size of the value's reply, or TOO_DEEP. */
+function addSize(value: LuaValue, bytes: number, depth: number): number {
+  if (!(value instanceof LuaTable)) return bytes + VALUE_BYTES + (typeof value === 'string' ? value.length : 0);
+  if (depth === MOST_DEPTH) return TOO_DEEP;
+  let sum = bytes + VALUE_BYTES;
+  const parts = value.hash === null ? value.array : partsOf(value);
+  for (let i = 0; i < parts.length && parts[i] !== undefined; i++) {
+    spend(VALUE_STEPS);
+    sum = addSize(parts[i], sum, depth + 1);
+    if (sum === TOO_DEEP) break;
+    if (sum > MAX_RESULT_BYTES || sum > run.mostHeapBytes) throw new LuaError('not enough memory');
+  }
+  return sum;
+}
+
+/** The values that `writeTable` writes for a table, up to the first nil. */
+function partsOf(table: LuaTable): readonly LuaValue[] {
+  for (const name of ['err', 'ok']) if (typeof table.field(name) === 'string') return [table.field(name)];
+  if (typeof table.field('double') === 'number') return [0];
+  const map = table.field('map');
+  if (map instanceof LuaTable) return entriesOf(map, true);
+  const set = table.field('set');
+  if (set instanceof LuaTable) return entriesOf(set, false);
+  const number = table.field('big_number');
+  if (typeof number === 'string') return [number];
+  return verbatimOf(table) ?? table.array;
+}
+
+function write(value: LuaValue, reply: ReplyWriter, resp: 2 | 3): void {
   if (typeof value === 'string') reply.bulkText(value);
   else if (typeof value === 'number') writeInteger(value, reply);
   else if (typeof value === 'boolean') writeBoolean(value, reply, resp);
-  else if (value instanceof LuaTable) return depth < MOST_DEPTH && writeTable(value, reply, resp, depth + 1);
+  else if (value instanceof LuaTable) writeTable(value, reply, resp);
   // nil, and what has no type in RESP
   else reply.null();
-  return true;
 }
 
 function writeInteger(value: number, reply: ReplyWriter): void {
@@ -41,43 +82,30 @@ function writeBoolean(value: boolean, reply: ReplyWriter, resp: 2 | 3): void {
 }
 
 /** Fields that give a table another type than array, in the order in which Redis asks for them. */
-function writeTable(table: LuaTable, reply: ReplyWriter, resp: 2 | 3, depth: number): boolean {
-  if (table.hash === null) return writeArray(table, reply, resp, depth);
+function writeTable(table: LuaTable, reply: ReplyWriter, resp: 2 | 3): void {
+  if (table.hash === null) return writeArray(table, reply, resp);
   const error = table.field('err');
-  if (typeof error === 'string') {
-    reply.error(lineOf(error));
-    return true;
-  }
+  if (typeof error === 'string') return reply.error(lineOf(error));
   const status = table.field('ok');
-  if (typeof status === 'string') {
-    reply.simple(lineOf(status).replace(/[\r\n]/g, ' '));
-    return true;
-  }
+  if (typeof status === 'string') return reply.simple(lineOf(status).replace(/[\r\n]/g, ' '));
   const double = table.field('double');
-  if (typeof double === 'number') {
-    reply.double(double);
-    return true;
-  }
+  if (typeof double === 'number') return reply.double(double);
   const map = table.field('map');
-  if (map instanceof LuaTable) return writeMap(map, reply, resp, depth);
+  if (map instanceof LuaTable) return writeEntries(map, true, reply, resp);
   const set = table.field('set');
-  if (set instanceof LuaTable) return writeSet(set, reply, resp, depth);
-  return writeRareTable(table, reply) || writeArray(table, reply, resp, depth);
+  if (set instanceof LuaTable) return writeEntries(set, false, reply, resp);
+  const number = table.field('big_number');
+  if (typeof number === 'string') return reply.bigNumber(number.replace(/[\r\n]/g, ' '));
+  const verbatim = verbatimOf(table);
+  if (verbatim === null) writeArray(table, reply, resp);
+  else reply.verbatim(verbatim[0], verbatim[1].padEnd(3).slice(0, 3));
 }
 
-/** False: it is neither a big number nor a verbatim string. */
-function writeRareTable(table: LuaTable, reply: ReplyWriter): boolean {
-  const number = table.field('big_number');
-  if (typeof number === 'string') {
-    reply.bigNumber(number.replace(/[\r\n]/g, ' '));
-    return true;
-  }
+function verbatimOf(table: LuaTable): [text: string, format: string] | null {
   const verbatim = table.field('verbatim_string');
-  if (!(verbatim instanceof LuaTable)) return false;
+  if (!(verbatim instanceof LuaTable)) return null;
   const [text, format] = [verbatim.field('string'), verbatim.field('format')];
-  if (typeof text !== 'string' || typeof format !== 'string') return false;
-  reply.verbatim(text, format.padEnd(3).slice(0, 3));
-  return true;
+  return typeof text === 'string' && typeof format === 'string' ? [text, format] : null;
 }
 
 /** Redis copies statuses and errors as strings of C, which end at a zero byte. */
@@ -87,30 +115,33 @@ function lineOf(text: string): string {
 }
 
 /** The values from 1 to the first nil. */
-function writeArray(table: LuaTable, reply: ReplyWriter, resp: 2 | 3, depth: number): boolean {
-  const { array } = table;
+function writeArray({ array }: LuaTable, reply: ReplyWriter, resp: 2 | 3): void {
   const end = array.indexOf(undefined);
   const count = end < 0 ? array.length : end;
   reply.array(count);
-  for (let i = 0; i < count; i++) if (!write(array[i], reply, resp, depth)) return false;
-  return true;
+  writeValues(array, count, reply, resp);
 }
 
-function writeMap(map: LuaTable, reply: ReplyWriter, resp: 2 | 3, depth: number): boolean {
-  const entries = entriesOf(map);
-  reply.map(entries.length);
-  return entries.every(([key, value]) => write(key, reply, resp, depth) && write(value, reply, resp, depth));
+function writeEntries(table: LuaTable, isMap: boolean, reply: ReplyWriter, resp: 2 | 3): void {
+  const values = entriesOf(table, isMap);
+  if (isMap) reply.map(values.length / 2);
+  else reply.set(values.length);
+  writeValues(values, values.length, reply, resp);
 }
 
-function writeSet(set: LuaTable, reply: ReplyWriter, resp: 2 | 3, depth: number): boolean {
-  const entries = entriesOf(set);
-  reply.set(entries.length);
-  return entries.every(([member]) => write(member, reply, resp, depth));
+function writeValues(values: readonly LuaValue[], count: number, reply: ReplyWriter, resp: 2 | 3): void {
+  // beyond its output limit the client is disconnected
+  for (let i = 0; i < count && reply.pos <= reply.most; i++) write(values[i], reply, resp);
 }
 
-function entriesOf(table: LuaTable): [LuaValue, LuaValue][] {
-  const entries: [LuaValue, LuaValue][] = [];
+/** The keys of a table, each followed by its value if `withValues`. */
+function entriesOf(table: LuaTable, withValues: boolean): LuaValue[] {
+  const values: LuaValue[] = [];
   const cursor = new TableCursor(table, undefined);
-  while (cursor.advance()) entries.push([cursor.key, cursor.value]);
-  return entries;
+  while (cursor.advance()) {
+    values.push(cursor.key);
+    if (withValues) values.push(cursor.value);
+    allocate(2 * VALUE_BYTES);
+  }
+  return values;
 }

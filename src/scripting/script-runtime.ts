@@ -1,36 +1,50 @@
 /**
  * Scripts and functions of one thread: keeps its engine up to date with the shared store.
  *
- * Invariant 1: after `sync`, the engine runs only scripts that are in the store.
+ * Invariant 1: EVALSHA runs only scripts that are in the store.
  */
-import type { LibraryFunction, ScriptEngine } from './engine.ts';
+import { type CachedCode, CodeCache } from './code-cache.ts';
+import type { ScriptEngine } from './engine.ts';
+import { LoadedLibraries } from './loaded-libraries.ts';
 import { libraryName, type ScriptHeader, scriptHeader, withoutHeader } from './script-header.ts';
+import { scriptSha } from './script-sha.ts';
+import { NOT_STORED, type ScriptHandle } from './script-sources.ts';
 import type { ScriptStore } from './script-store.ts';
 
-/** A function that FCALL can call. */
-export interface KnownFunction extends LibraryFunction {
-  readonly library: string;
+const OUT_OF_ROOM = 'OOM there is no room for another script';
+/** Eviction of keys frees no script, so scripts must not be able to take the place of all keys. */
+const MAXMEMORY_SHARE = 0.1;
+const MIN_BUDGET_BYTES = 8 * 1024 * 1024;
+
+interface CompiledScript extends CachedCode {
+  readonly header: ScriptHeader;
+  handle: ScriptHandle;
 }
 
-interface KnownLibrary {
-  readonly code: Buffer;
-  readonly functions: readonly LibraryFunction[];
+/** How `ScriptRuntime.add` stores a script. */
+export interface AddOptions {
+  /** It stays until SCRIPT FLUSH. */
+  readonly isLoaded: boolean;
+  /** A master or a data file has accepted it already, so `budgetBytes` does not apply. */
+  readonly isAccepted: boolean;
+  /** Gets the number of scripts of EVAL that had to make room. */
+  readonly onEvicted: (count: number) => void;
 }
 
 export class ScriptRuntime {
   readonly store: ScriptStore;
+  readonly libraries: LoadedLibraries;
+  /** The setting maxmemory, 0 for no limit. */
+  maxMemory = 0;
   private readonly makeEngine: () => ScriptEngine;
   private made: ScriptEngine | null = null;
-  private flushes = 0;
-  private libraryChanges = 0;
-  private readonly libraries = new Map<string, KnownLibrary>();
-  /** By name in lower case. */
-  private readonly functions = new Map<string, KnownFunction>();
-  private readonly headers = new Map<string, ScriptHeader>();
+  private readonly compiled = new CodeCache<CompiledScript>((sha) => this.engine.forgetScript(sha));
 
-  constructor(store: ScriptStore, makeEngine: () => ScriptEngine) {
+  /** `warn` writes a line to the log. */
+  constructor(store: ScriptStore, makeEngine: () => ScriptEngine, warn: (text: string) => void) {
     this.store = store;
     this.makeEngine = makeEngine;
+    this.libraries = new LoadedLibraries(store, () => this.engine, warn);
   }
 
   /** Made at the first use: it calls what is created later than this object. */
@@ -43,143 +57,106 @@ export class ScriptRuntime {
     this.made ??= this.makeEngine();
   }
 
-  /** Memory that the engine uses for scripts. */
+  /** The bytes that each of three kinds may take in the store: scripts of EVAL, scripts of SCRIPT LOAD, and libraries. */
+  get budgetBytes(): number {
+    const { maxMemory } = this;
+    return maxMemory === 0 ? Number.POSITIVE_INFINITY : Math.max(maxMemory * MAXMEMORY_SHARE, MIN_BUDGET_BYTES);
+  }
+
+  /** Memory that the engine uses for scripts and libraries. */
   heapBytes(): number {
-    return this.engine.heapBytes();
+    return this.compiled.bytes + this.libraries.heapBytes;
   }
 
-  // ---- scripts
+  /** Frees the code of scripts that are no longer stored, and what libraries keep beyond their limit. Not while a script runs. */
+  freeMemory(): void {
+    this.libraries.limitVariables();
+    this.compiled.removeIf(({ handle }) => !this.store.scripts.isStored(handle));
+  }
 
-  /** The source of a script that any thread has stored, or undefined. */
+  /** A copy of the source of a script that any thread has stored, or undefined. */
   sourceOf(sha: string): Buffer | undefined {
-    const { store } = this;
-    store.sync();
-    if (store.flushes !== this.flushes) {
-      this.flushes = store.flushes;
-      this.headers.clear();
-      this.made?.forgetScripts();
-    }
-    return store.scripts.get(sha)?.source;
+    const { scripts } = this.store;
+    return scripts.read(scripts.find(sha));
   }
 
-  /** Compiles a script if necessary. Returns its header, or an error text. */
-  prepare(sha: string, source: Buffer): ScriptHeader | string {
-    const known = this.headers.get(sha);
-    if (known !== undefined && this.engine.isDefined(sha)) return known;
+  exists(sha: string): boolean {
+    return this.store.scripts.find(sha) !== NOT_STORED;
+  }
+
+  /** The header of a stored script, without compiling it. Undefined: there is no such script. */
+  headerOf(sha: string): ScriptHeader | string | undefined {
+    const known = this.compiled.get(sha);
+    if (known !== undefined && this.store.scripts.isStored(known.handle)) return known.header;
+    const source = this.sourceOf(sha);
+    return source === undefined ? undefined : scriptHeader(source);
+  }
+
+  /** Makes a stored script ready to run. Returns its header, an error text, or undefined if there is no such script. */
+  prepare(sha: string): ScriptHeader | string | undefined {
+    const { scripts } = this.store;
+    const known = this.compiled.get(sha);
+    if (known !== undefined && scripts.touch(known.handle)) {
+      known.isUsed = true;
+      return known.header;
+    }
+    const handle = scripts.find(sha);
+    scripts.touch(handle);
+    const source = scripts.read(handle);
+    if (source === undefined) return undefined;
+    const script = this.compile(sha, source);
+    if (typeof script === 'string') return script;
+    script.handle = handle;
+    return script.header;
+  }
+
+  /**
+   * Makes a script ready to run and stores it for all threads. Returns its header, or an error text. A script of EVAL for which there is no
+   * room can run nevertheless, and counts as evicted.
+   */
+  add(sha: string, source: Buffer, { isLoaded, isAccepted, onEvicted }: AddOptions): ScriptHeader | string {
+    const script = this.compile(sha, source);
+    if (typeof script === 'string') return script;
+    const maxBytes = isAccepted ? Number.POSITIVE_INFINITY : this.budgetBytes;
+    const { handle, evicted } = this.store.scripts.add(sha, source, isLoaded, maxBytes);
+    script.handle = handle;
+    onEvicted(evicted + (handle === NOT_STORED && !isLoaded ? 1 : 0));
+    return handle === NOT_STORED && isLoaded ? OUT_OF_ROOM : script.header;
+  }
+
+  private compile(sha: string, source: Buffer): CompiledScript | string {
+    const known = this.compiled.get(sha);
+    if (known !== undefined) return known;
     const header = scriptHeader(source);
     if (typeof header === 'string') return header;
-    const problem = this.engine.define(sha, withoutHeader(source));
-    if (problem !== null) return `ERR Error compiling script (new function): ${problem}`;
-    this.headers.set(sha, header);
-    return header;
-  }
-
-  // ---- functions
-
-  /** Loads libraries that other threads have loaded, and removes those that they have deleted. */
-  syncLibraries(): void {
-    const { store } = this;
-    store.sync();
-    if (store.libraryChanges === this.libraryChanges) return;
     const { engine } = this;
-    for (const [name, { code }] of this.libraries) {
-      if (store.libraries.get(name)?.equals(code) !== true) this.drop(name);
-    }
-    for (const [name, code] of store.libraries) {
-      if (this.libraries.has(name)) continue;
-      const functions = engine.loadLibrary(name, withoutHeader(code));
-      // another thread could load it, so this fails only if there is no memory
-      this.learn(name, code, typeof functions === 'string' ? [] : functions);
-    }
-    this.libraryChanges = store.libraryChanges;
+    const bytes = engine.define(sha, withoutHeader(source));
+    if (typeof bytes === 'string') return `ERR Error compiling script (new function): ${bytes}`;
+    const script = { header, bytes, handle: NOT_STORED, isUsed: false };
+    this.compiled.set(sha, script, engine.maxCodeBytes);
+    return script;
   }
 
-  private learn(name: string, code: Buffer, functions: readonly LibraryFunction[]): void {
-    this.libraries.set(name, { code, functions });
-    for (const one of functions) this.functions.set(one.name.toLowerCase(), { ...one, library: name });
-  }
-
-  private drop(name: string): void {
-    this.engine.forgetLibrary(name);
-    this.forgetFunctions(name);
-    this.libraries.delete(name);
-  }
-
-  private forgetFunctions(library: string): void {
-    for (const { name } of this.functionsOf(library)) this.functions.delete(name.toLowerCase());
-  }
-
-  /** Stores a library from a data file, which was valid when it was saved. Ignores one without a name. */
+  /**
+   * Stores a library from a data file or a master without running it. One whose first line is wrong gets its SHA1 as a name, so that it is
+   * saved again and reported like any library that cannot be loaded. Throws if the store is full.
+   */
   storeLibrary(code: Buffer): void {
     const named = libraryName(code);
-    if (typeof named !== 'string') this.store.putLibrary(named.name, code);
-  }
-
-  findFunction(name: string): KnownFunction | undefined {
-    this.syncLibraries();
-    return this.functions.get(name.toLowerCase());
-  }
-
-  /** Code of the library that has a function. */
-  codeOf(name: string): Buffer | undefined {
-    const library = this.functions.get(name.toLowerCase())?.library;
-    return library === undefined ? undefined : this.libraries.get(library)?.code;
-  }
-
-  /** Functions of a library, in the order of their registration. */
-  functionsOf(library: string): readonly LibraryFunction[] {
-    return this.libraries.get(library)?.functions ?? [];
-  }
-
-  functionCount(): number {
-    return this.functions.size;
+    const name = typeof named === 'string' ? scriptSha(code) : named.name;
+    if (!this.store.putLibrary(name, code)) throw new Error(`There is no room for the function library '${name}'`);
   }
 
   /** For INFO. */
   figures(): { scripts: number; scriptBytes: number; libraries: number; libraryBytes: number; functions: number } {
-    const { store } = this;
-    store.sync();
-    // without libraries no engine is needed
-    if (store.libraries.size > 0) this.syncLibraries();
+    const { store, libraries } = this;
+    libraries.sync();
     return {
-      scripts: store.scripts.size,
-      scriptBytes: store.sourceBytes(),
+      scripts: store.scripts.count,
+      scriptBytes: store.scripts.bytes,
       libraries: store.libraries.size,
-      libraryBytes: store.libraryBytes(),
-      functions: store.libraries.size === 0 ? 0 : this.functions.size,
+      libraryBytes: store.libraryBytes,
+      functions: libraries.functionCount,
     };
-  }
-
-  /**
-   * Loads a library into this engine, under the latches of all shards. Returns its name, or why it cannot be loaded. The caller then stores
-   * it with `store.putLibrary`; otherwise the next `syncLibraries` removes it.
-   */
-  tryLibrary(code: Buffer, mayReplace: boolean): { name: string } | string {
-    const named = libraryName(code);
-    if (typeof named === 'string') return named;
-    this.syncLibraries();
-    const { name } = named;
-    if (!mayReplace && this.libraries.has(name)) return `ERR Library '${name}' already exists`;
-    const functions = this.engine.loadLibrary(name, withoutHeader(code));
-    if (typeof functions === 'string') return functions;
-    const problem = this.problemOf(name, functions);
-    if (problem !== null) {
-      // the next `syncLibraries` loads the one again that it has replaced
-      this.drop(name);
-      this.libraryChanges = -1;
-      return problem;
-    }
-    this.forgetFunctions(name);
-    this.learn(name, code, functions);
-    return named;
-  }
-
-  private problemOf(library: string, functions: readonly LibraryFunction[]): string | null {
-    if (functions.length === 0) return 'ERR No functions registered';
-    for (const { name } of functions) {
-      const other = this.functions.get(name.toLowerCase());
-      if (other !== undefined && other.library !== library) return `ERR Function ${name} already exists`;
-    }
-    return null;
   }
 }

@@ -2,17 +2,19 @@
  * Shared by all threads (rule "no handler waits for a thread"): the sources of scripts by SHA1, function libraries, and which thread runs
  * which script.
  *
- *   control   Int32:  | lock, generation and end of the log | scripts may run all commands | slow scripts | – … |
+ *   control   Int32:  | lock, generation and end of the log | scripts may run all commands | slow scripts | bytes of libraries | – … |
  *                     per thread, 8 words:  | kind | wrote, or killed | – | number of scripts begun | bytes of the description | – |
  *             then Float64 per thread: start of its script, steady ms
  *             then 4 KiB per thread: description of a slow script, name and command as JSON
- *   log       see native-free-shm/shared-record-log.ts
+ *   sources   see script-sources.ts
+ *   log       the libraries, see native-free-shm/shared-record-log.ts
  *
- * Invariant 1: when a client gets the reply to SCRIPT LOAD, all threads know the script: they call `sync` before they report that a script
- *              does not exist.
+ * Invariant 1: when a client gets the reply to FUNCTION LOAD, all threads know the library: they call `sync` before they report that a
+ *              function does not exist.
  */
 import { bufferOf, sparseBytes } from '../../native-free-shm/shared-bytes.ts';
 import { type LogRecord, SharedRecordLog } from '../../native-free-shm/shared-record-log.ts';
+import { createScriptSources, ScriptSources } from './script-sources.ts';
 
 const LOG_BYTES = 1 << 29;
 const CONTROL_WORDS = 1024;
@@ -20,6 +22,7 @@ const MAX_THREADS = 64;
 /** DEBUG SET-DISABLE-DENY-SCRIPTS. */
 const FREE = 3;
 const SLOW = 4;
+const LIBRARY_BYTES = 5;
 const RUNNING = 64;
 const RUNNING_WORDS = 8;
 const KIND = 0;
@@ -29,49 +32,54 @@ const WROTE = 1;
 const KILLED = 2;
 const NUMBER = 3;
 const TEXT_LENGTH = 4;
-const TEXT_BYTES = 4096;
+/** The description of a slow script is cut off at this length. */
+export const TEXT_BYTES = 4096;
 const TEXTS = CONTROL_WORDS * 4 + MAX_THREADS * 8;
 
-const RECORD = { script: 1, lastingScript: 2, library: 3, noLibrary: 4, noScripts: 5, noLibraries: 6 } as const;
+/** Fewer bytes of replaced and deleted libraries are not worth a new generation of the log. */
+const MIN_DEAD_BYTES = 1024 * 1024;
+
+const RECORD = { library: 1, noLibrary: 2, noLibraries: 3 } as const;
 /** Kinds of what a thread runs. */
 export const RUNS = { nothing: 0, script: 1, function: 2 } as const;
 
 export interface ScriptStoreMemory {
   control: SharedArrayBuffer;
+  sources: SharedArrayBuffer;
   log: SharedArrayBuffer;
 }
 
 export function createScriptStore(logBytes: number = LOG_BYTES): ScriptStoreMemory {
   return {
     control: sparseBytes(TEXTS + MAX_THREADS * TEXT_BYTES),
+    sources: createScriptSources(logBytes),
     log: sparseBytes(logBytes),
   };
 }
 
-export interface StoredScript {
-  readonly source: Buffer;
-  /** Stored by SCRIPT LOAD. Other scripts are removed when the log is full. */
-  readonly isLasting: boolean;
+/** What a library takes in the log: its record, and room for the record that deletes it. 0 if there is no such library. */
+function bytesOfLibrary(name: string, code: Buffer | undefined): number {
+  return code === undefined ? 0 : 2 * (name.length + 16) + code.length;
 }
 
 export class ScriptStore {
-  /** By SHA1 in lower case. */
-  readonly scripts = new Map<string, StoredScript>();
+  readonly scripts: ScriptSources;
   /** Code of libraries by name. */
   readonly libraries = new Map<string, Buffer>();
-  /** Incremented when all scripts were removed, so compiled ones are invalid. */
-  flushes = 0;
   /** Incremented with each added or removed library. */
   libraryChanges = 0;
   private readonly words: Int32Array;
   private readonly beganMs: Float64Array;
   private readonly texts: Buffer;
   private readonly log: SharedRecordLog;
+  private readonly logCapacity: number;
 
   constructor(memory: ScriptStoreMemory) {
     this.words = new Int32Array(memory.control, 0, CONTROL_WORDS);
     this.beganMs = new Float64Array(memory.control, CONTROL_WORDS * 4, MAX_THREADS);
     this.texts = bufferOf(memory.control, TEXTS);
+    this.scripts = new ScriptSources(memory.sources);
+    this.logCapacity = memory.log.byteLength;
     this.log = new SharedRecordLog(this.words, memory.log, {
       apply: (kind, name, body) => this.apply(kind, name, body),
       clear: () => this.clear(),
@@ -85,63 +93,50 @@ export class ScriptStore {
   }
 
   private clear(): void {
-    this.scripts.clear();
     this.libraries.clear();
-    this.flushes++;
     this.libraryChanges++;
   }
 
   private apply(kind: number, name: string, body: Buffer): void {
-    if (kind === RECORD.script || kind === RECORD.lastingScript) {
-      const source = this.scripts.get(name)?.source ?? Buffer.from(body);
-      this.scripts.set(name, { source, isLasting: kind === RECORD.lastingScript });
-      return;
-    }
-    if (kind === RECORD.noScripts) {
-      this.scripts.clear();
-      this.flushes++;
-      return;
-    }
     this.libraryChanges++;
     if (kind === RECORD.library) this.libraries.set(name, Buffer.from(body));
     else if (kind === RECORD.noLibrary) this.libraries.delete(name);
     else this.libraries.clear();
   }
 
-  /** All but the scripts that came only with EVAL. */
   private *lasting(): Generator<LogRecord> {
-    for (const [name, { source, isLasting }] of this.scripts)
-      if (isLasting) yield { kind: RECORD.lastingScript, name, body: source };
     for (const [name, body] of this.libraries) yield { kind: RECORD.library, name, body };
   }
 
-  /** Appends a record. False: there is no room. */
-  private append(kind: number, name: string, body: Buffer | null): boolean {
-    return this.log.change(() => [{ kind, name, body }]);
+  /** Appends a record that sets or deletes libraries. False: they would need more than `maxBytes`, and nothing has changed. */
+  private change(record: LogRecord, maxBytes: number): boolean {
+    const { kind, name, body } = record;
+    const { words, log } = this;
+    let fits = true;
+    log.change(() => {
+      const before = words[LIBRARY_BYTES];
+      const others = kind === RECORD.noLibraries ? 0 : before - bytesOfLibrary(name, this.libraries.get(name));
+      const added = bytesOfLibrary(name, body ?? undefined);
+      // the log holds the old code and the new one for a moment
+      fits = body === null || (others + added <= Math.max(maxBytes, before) && before + added <= this.logCapacity);
+      if (fits) words[LIBRARY_BYTES] = others + added;
+      return fits ? [record] : [];
+    });
+    if (log.bytes > 2 * this.libraryBytes + MIN_DEAD_BYTES) log.compact();
+    return fits;
   }
 
-  /** Stores a script for all threads. False: there is no room. */
-  addScript(sha: string, source: Buffer, isLasting: boolean): boolean {
-    const known = this.scripts.get(sha);
-    if (known !== undefined && (known.isLasting || !isLasting)) return true;
-    return this.append(isLasting ? RECORD.lastingScript : RECORD.script, sha, source);
-  }
-
-  flushScripts(): void {
-    this.append(RECORD.noScripts, '', null);
-  }
-
-  /** Stores a library and replaces one with the same name. False: there is no room. */
-  putLibrary(name: string, code: Buffer): boolean {
-    return this.append(RECORD.library, name, code);
+  /** Stores a library and replaces one with the same name. False: there is no room, or all libraries would exceed `maxBytes`. */
+  putLibrary(name: string, code: Buffer, maxBytes = Number.POSITIVE_INFINITY): boolean {
+    return this.change({ kind: RECORD.library, name, body: code }, maxBytes);
   }
 
   deleteLibrary(name: string): void {
-    this.append(RECORD.noLibrary, name, null);
+    this.change({ kind: RECORD.noLibrary, name, body: null }, 0);
   }
 
   flushLibraries(): void {
-    this.append(RECORD.noLibraries, '', null);
+    this.change({ kind: RECORD.noLibraries, name: '', body: null }, 0);
   }
 
   /** The code of each library, as RDB files have it (opcode FUNCTION2). */
@@ -150,22 +145,13 @@ export class ScriptStore {
     return [...this.libraries.values()];
   }
 
-  /** Shared memory used by scripts and libraries. */
+  /** Shared memory that scripts and libraries use now. It is the same for all threads, also without `sync`. */
   get storedBytes(): number {
-    return this.log.bytes;
+    return this.scripts.bytes + this.libraryBytes;
   }
 
-  /** Size of all sources. */
-  sourceBytes(): number {
-    let bytes = 0;
-    for (const { source } of this.scripts.values()) bytes += source.length;
-    return bytes;
-  }
-
-  libraryBytes(): number {
-    let bytes = 0;
-    for (const code of this.libraries.values()) bytes += code.length;
-    return bytes;
+  get libraryBytes(): number {
+    return this.words[LIBRARY_BYTES];
   }
 
   /** Allows scripts to run all commands, for tests. */

@@ -13,6 +13,11 @@ export class RunningScripts {
     return this.store.libraryPayloads().map((code) => code.toString('latin1'));
   }
 
+  /** Shared memory that scripts and libraries use. */
+  get storedBytes(): number {
+    return this.store.storedBytes;
+  }
+
   /** Has a script run for longer than `afterMs`? 0: never. */
   isBusy(afterMs: number, steadyMs: number): boolean {
     return afterMs > 0 && this.store.slowThread(afterMs, steadyMs) !== 0;

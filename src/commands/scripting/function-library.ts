@@ -45,15 +45,19 @@ function cameByOtherNode(ctx: CommandContext, code: Buffer): boolean {
   return typeof named !== 'string' && store.libraries.get(named.name)?.equals(code) === true;
 }
 
+/** The limit for `LoadedLibraries.add`. */
+function libraryBudget(ctx: CommandContext): number | null {
+  return ctx.obeysMaster || ctx.replaysRecords ? null : ctx.scripting!.budgetBytes;
+}
+
 export function functionLoad(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   const mayReplace = args.count > 3 && args.equalsIgnoreCase(2, 'replace');
   if (args.count > (mayReplace ? 4 : 3)) return reply.error(`ERR Unknown option given: ${args.text(2)}`);
   const code = args.bytes(args.count - 1);
   const { scripting } = ctx;
   if (ctx.replaysRecords) return replayLoad(ctx, code, reply);
-  const loaded = scripting!.tryLibrary(code, mayReplace || cameByOtherNode(ctx, code));
+  const loaded = scripting!.libraries.add(code, mayReplace || cameByOtherNode(ctx, code), libraryBudget(ctx));
   if (typeof loaded === 'string') return reply.error(loaded);
-  if (!scripting!.store.putLibrary(loaded.name, code)) return reply.error(OUT_OF_ROOM);
   record(ctx, ['FUNCTION', 'LOAD', 'REPLACE', code]);
   reply.bulkText(loaded.name);
 }
@@ -61,7 +65,7 @@ export function functionLoad(ctx: CommandContext, args: Args, reply: ReplyWriter
 function replayLoad(ctx: CommandContext, code: Buffer, reply: ReplyWriter): void {
   const named = libraryName(code);
   if (typeof named === 'string') return reply.error(named);
-  if (!isRepeated(ctx)) ctx.scripting!.store.putLibrary(named.name, code);
+  if (!isRepeated(ctx) && !ctx.scripting!.store.putLibrary(named.name, code)) return reply.error(OUT_OF_ROOM);
   reply.bulkText(named.name);
 }
 
@@ -147,13 +151,16 @@ function restore(ctx: CommandContext, codes: readonly Buffer[], policy: Policy):
   const before = new Map(store.libraries);
   if (policy === 'flush') store.flushLibraries();
   for (const code of codes) {
-    const loaded = scripting.tryLibrary(code, policy === 'replace' || cameByOtherNode(ctx, code));
-    const isStored = typeof loaded !== 'string' && store.putLibrary(loaded.name, code);
-    if (isStored) continue;
+    const loaded = scripting.libraries.add(
+      code,
+      policy === 'replace' || cameByOtherNode(ctx, code),
+      libraryBudget(ctx),
+    );
+    if (typeof loaded !== 'string') continue;
     store.flushLibraries();
     for (const [name, old] of before) store.putLibrary(name, old);
     // Redis has no quotes in this error
-    return typeof loaded === 'string' ? loaded.replace(/'(.*)' already exists$/, '$1 already exists') : OUT_OF_ROOM;
+    return loaded.replace(/'(.*)' already exists$/, '$1 already exists');
   }
   if (policy === 'flush') record(ctx, ['FUNCTION', 'FLUSH']);
   for (const code of codes) record(ctx, ['FUNCTION', 'LOAD', 'REPLACE', code]);
@@ -173,7 +180,7 @@ export function functionList(session: Session, args: Args, reply: ReplyWriter): 
     } else return reply.error(`ERR Unknown argument ${args.text(i)}`);
   }
   const { scripting } = session.server;
-  scripting.syncLibraries();
+  scripting.libraries.sync();
   const names = [...scripting.store.libraries.keys()].filter((name) => pattern === null || fits(pattern, name));
   reply.array(names.length);
   for (const name of names) replyLibrary(session, name, withCode, reply);
@@ -186,8 +193,9 @@ function fits(pattern: Buffer, name: string): boolean {
 
 function replyLibrary(session: Session, name: string, withCode: boolean, reply: ReplyWriter): void {
   const { scripting } = session.server;
-  const functions = scripting.functionsOf(name);
-  reply.map(withCode ? 4 : 3);
+  const functions = scripting.libraries.functionsOf(name);
+  const error = scripting.libraries.errorOf(name);
+  reply.map(3 + (withCode ? 1 : 0) + (error === undefined ? 0 : 1));
   reply.bulkText('library_name');
   reply.bulkText(name);
   reply.bulkText('engine');
@@ -205,6 +213,10 @@ function replyLibrary(session: Session, name: string, withCode: boolean, reply: 
     reply.set(one.flags.length);
     for (const flag of one.flags) reply.simple(flag);
   }
+  if (error !== undefined) {
+    reply.bulkText('load_error');
+    reply.bulkText(error);
+  }
   if (!withCode) return;
   const code = scripting.store.libraries.get(name)!;
   reply.bulkText('library_code');
@@ -213,7 +225,7 @@ function replyLibrary(session: Session, name: string, withCode: boolean, reply: 
 
 export function functionStats(session: Session, _args: Args, reply: ReplyWriter): void {
   const { scripting } = session.server;
-  scripting.syncLibraries();
+  scripting.libraries.sync();
   reply.map(2);
   reply.bulkText('running_script');
   replyRunning(session, reply);
@@ -224,7 +236,7 @@ export function functionStats(session: Session, _args: Args, reply: ReplyWriter)
   reply.bulkText('libraries_count');
   reply.integer(scripting.store.libraries.size);
   reply.bulkText('functions_count');
-  reply.integer(scripting.functionCount());
+  reply.integer(scripting.libraries.functionCount);
 }
 
 /** The function or script for which other clients get BUSY, or null. */

@@ -1,36 +1,41 @@
 /** SCRIPT and its subcommands. */
 
+import { COUNTER } from '../../admin/server-counters.ts';
 import { busyError } from '../../command-api/errors.ts';
 import type { Session } from '../../command-api/session.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
-import { scriptSha } from '../../scripting/script-sha.ts';
+import { scriptSha, shaOfArgument } from '../../scripting/script-sha.ts';
 
 const NOTHING_RUNS = 'NOTBUSY No scripts in execution right now.';
 const HAS_WRITTEN =
   'UNKILLABLE Sorry the script already executed write commands against the dataset. You can either wait the script termination or kill the server in a hard way using the SHUTDOWN NOSAVE command.';
 
 export function scriptLoad(session: Session, args: Args, reply: ReplyWriter): void {
-  const { scripting } = session.server;
-  const source = args.bytes(2);
+  const { scripting, ownCounters, users } = session.server;
+  const source = args.buf.subarray(args.starts[2], args.ends[2]);
   const sha = scriptSha(source);
-  scripting.sourceOf(sha);
-  const header = scripting.prepare(sha, source);
-  if (typeof header === 'string') return reply.error(header);
-  if (!scripting.store.addScript(sha, source, true)) return reply.error('OOM there is no room for another script');
-  reply.bulkText(sha);
+  const header = scripting.add(sha, source, {
+    isLoaded: true,
+    isAccepted: session.user === users.server,
+    onEvicted: (count) => {
+      ownCounters[COUNTER.evictedScripts] += count;
+    },
+  });
+  if (typeof header === 'string') reply.error(header);
+  else reply.bulkText(sha);
 }
 
 export function scriptExists(session: Session, args: Args, reply: ReplyWriter): void {
   reply.array(args.count - 2);
   for (let i = 2; i < args.count; i++) {
-    reply.integer(session.server.scripting.sourceOf(args.text(i).toLowerCase()) === undefined ? 0 : 1);
+    reply.integer(session.server.scripting.exists(shaOfArgument(args, i)) ? 1 : 0);
   }
 }
 
 /** SCRIPT SHOW of Valkey. */
 export function scriptShow(session: Session, args: Args, reply: ReplyWriter): void {
-  const source = session.server.scripting.sourceOf(args.text(2).toLowerCase());
+  const source = session.server.scripting.sourceOf(shaOfArgument(args, 2));
   if (source === undefined) reply.error('NOSCRIPT No matching script.');
   else reply.bulk(source, 0, source.length);
 }
@@ -38,7 +43,7 @@ export function scriptShow(session: Session, args: Args, reply: ReplyWriter): vo
 export function scriptFlush(session: Session, args: Args, reply: ReplyWriter): void {
   const isMode = args.count === 3 && (args.equalsIgnoreCase(2, 'sync') || args.equalsIgnoreCase(2, 'async'));
   if (args.count !== 2 && !isMode) return reply.error('ERR SCRIPT FLUSH only support SYNC|ASYNC option');
-  session.server.scripting.store.flushScripts();
+  session.server.scripting.store.scripts.flush();
   reply.ok();
 }
 

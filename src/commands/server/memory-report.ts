@@ -3,7 +3,7 @@
  * read without latches, so those of different shards are not from the same moment.
  */
 
-import { tableBytes, usedBytes } from '../../admin/info.ts';
+import { arenaBytes, tableBytes } from '../../admin/info.ts';
 import { residentBytes } from '../../admin/resident-memory.ts';
 import type { ServerContext, Session } from '../../command-api/session.ts';
 import type { Args } from '../../resp/args.ts';
@@ -26,6 +26,8 @@ function sum<T>(items: readonly T[], of: (item: T) => number): number {
 /** The current figures. Sizes are in bytes. */
 class MemoryFigures {
   readonly used: number;
+  /** Blocks of the shards. */
+  readonly allocated: number;
   readonly peak: number;
   /** Pages in use. */
   readonly active: number;
@@ -37,13 +39,15 @@ class MemoryFigures {
   readonly keys: number;
   /** Databases with keys. */
   readonly databases: { db: number; table: number; deadlines: number }[] = [];
-  /** Tables and deadline heaps. `used` does not include clients and journals, so they do not count here. */
+  /** Tables, deadline heaps, scripts and buffers of connections. `used` does not include journals, so they do not count here. */
   overhead = 0;
 
   constructor(server: ServerContext) {
     const { spaces } = server;
     const clients = server.clients.list();
-    this.used = usedBytes(server);
+    this.used = server.usedBytes();
+    this.allocated = arenaBytes(server);
+    this.overhead += Math.max(0, this.used - this.allocated);
     this.peak = server.samples.peakBytes(this.used);
     this.active = sum(spaces, (space) => space.arena.usedPageBytes());
     this.resident = sum(spaces, (space) => space.arena.committedBytes());
@@ -72,14 +76,14 @@ function ratio(part: number, whole: number): number {
 
 export function memoryStats(session: Session, _args: Args, reply: ReplyWriter): void {
   const figures = new MemoryFigures(session.server);
-  const { used, peak, active, resident, databases } = figures;
+  const { used, allocated, peak, active, resident, databases } = figures;
   const { scriptBytes, libraryBytes } = session.server.scripting.figures();
   const rss = residentBytes();
   const dataset = Math.max(0, used - figures.overhead);
   const head: [name: string, value: number, isRatio?: boolean][] = [
     ['peak.allocated', peak],
     ['total.allocated', used],
-    // as in INFO: only data counts
+    // as in INFO: nothing that counts exists at the start
     ['startup.allocated', 0],
     ['replication.backlog', session.server.replication.keptBytes().backlog],
     ['clients.slaves', session.server.replication.keptBytes().replicas],
@@ -96,11 +100,11 @@ export function memoryStats(session: Session, _args: Args, reply: ReplyWriter): 
     ['dataset.bytes', dataset],
     ['dataset.percentage', ratio(dataset * 100, used), true],
     ['peak.percentage', ratio(used * 100, peak), true],
-    ['allocator.allocated', used],
+    ['allocator.allocated', allocated],
     ['allocator.active', active],
     ['allocator.resident', resident],
-    ['allocator-fragmentation.ratio', ratio(active, used), true],
-    ['allocator-fragmentation.bytes', active - used],
+    ['allocator-fragmentation.ratio', ratio(active, allocated), true],
+    ['allocator-fragmentation.bytes', active - allocated],
     ['allocator-rss.ratio', ratio(resident, active), true],
     ['allocator-rss.bytes', resident - active],
     ['rss-overhead.ratio', ratio(rss, resident), true],

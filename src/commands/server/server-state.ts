@@ -7,8 +7,18 @@ import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { busyRefusal } from '../scripting/script-cache.ts';
 
+/** When the running script began, or else the present, in unix microseconds. Most scripts never ask, so none reads the clock for this. */
+function startMicros({ server }: Session): number {
+  const { store } = server.scripting;
+  const elapsedMs = store.runsOn(server.thread) ? store.runsForMs(server.thread, server.steadyMs()) : 0;
+  return server.clockMicros() - Math.floor(elapsedMs * 1000);
+}
+
+/** As in Redis, the time stands still during a script and during EXEC. */
 export function time(session: Session, _args: Args, reply: ReplyWriter): void {
-  const micros = session.server.clockMicros();
+  const micros = session.isExecuting
+    ? (session.executionMicros ||= startMicros(session))
+    : session.server.clockMicros();
   const seconds = Math.floor(micros / 1_000_000);
   reply.array(2);
   reply.bulkText(String(seconds));

@@ -181,6 +181,7 @@ const NO_CONTROL: ServerControl = {
   sleepSync() {},
   directory: () => null,
   log() {},
+  logAt() {},
   rewriteConfig: () => null,
   loadUsers: () => null,
   saveUsers: () => null,
@@ -267,14 +268,18 @@ export class InProcess {
       () => this.steadyMs(),
       () => {},
     );
-    const scripting = new ScriptRuntime(new ScriptStore(createScriptStore(2 ** 20)), (): ScriptEngine => {
-      const engine: ScriptEngine = new CompiledEngine({
-        host: this.dispatcher.scripts,
-        version: REDIS_VERSION,
-        steadyMs: () => this.steadyMs(),
-      });
-      return engine;
-    });
+    const scripting = new ScriptRuntime(
+      new ScriptStore(createScriptStore(2 ** 20)),
+      (): ScriptEngine => {
+        const engine: ScriptEngine = new CompiledEngine({
+          host: this.dispatcher.scripts,
+          version: REDIS_VERSION,
+          steadyMs: () => this.steadyMs(),
+        });
+        return engine;
+      },
+      () => {},
+    );
     const replication = new StreamLog(createReplicationMemory(1, 'a'.repeat(40), 2 ** 22), () => {});
     const slowLog = new SlowLog(createSlowLog());
     const makeContext: WorkerParts['makeContext'] = (own) => ({

@@ -208,6 +208,7 @@ export class RigWorker {
           version: REDIS_VERSION,
           steadyMs: () => rig.steadyMs(),
         }),
+      () => {},
     );
     const users = threadUsers(rig.users, COMMANDS, rig.settings, access);
     const slowLog = new SlowLog(rig.slowLog);
@@ -218,7 +219,7 @@ export class RigWorker {
         scripting,
         steadyMs: () => rig.steadyMs(),
         thread,
-        control: { log() {}, stuckError: () => null },
+        control: { log() {}, logAt() {}, stuckError: () => null },
         pushes,
         replication: new StreamLog(createReplicationMemory(1, 'a'.repeat(40), 2 ** 22), () => {}),
         cleanup,

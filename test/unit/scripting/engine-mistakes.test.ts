@@ -29,3 +29,17 @@ test('a mistake of the engine ends the script only, and is logged', () => {
 test('a mistake in a command passes through', () => {
   expect(() => run("pcall(redis.call, 'ping')")).toThrow('a mistake');
 });
+
+test.each(["pcall(redis.call, 'ping')", "coroutine.resume(coroutine.create(function() redis.call('ping') end))"])(
+  'a stack that overflows inside of a command is no error that Lua can catch: %s',
+  (source) => {
+    const call = (): boolean => !call();
+    const engine = new CompiledEngine({
+      host: { call, runsOn: () => true, log() {}, setReplicated() {}, allows: () => true, find: () => null },
+      version: '7.2.0',
+      steadyMs: () => 0,
+    });
+    engine.define('s', Buffer.from(source));
+    expect(() => engine.run('s', new Args(), 0, 0, new ReplyWriter())).toThrow(RangeError);
+  },
+);

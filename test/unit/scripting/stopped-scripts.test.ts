@@ -28,6 +28,8 @@ test.each([
   'table.sort({1, 2}, function() while true do end end)',
   "pcall(string.find, ('a'):rep(500), ('a-'):rep(30) .. 'b')",
   "pcall(redis.call, 'ping')",
+  "loadstring(('f()'):rep(1e5))",
+  "string.find(('a'):rep(1e5), ('a'):rep(1e4) .. 'b', 1, true)",
 ])('it ends inside the library, and tells its line: %s', (line) => {
   let nowMs = 0;
   const engine = new CompiledEngine({
@@ -47,4 +49,15 @@ test.each([
     line.includes('redis') ? OUTCOME.ended : OUTCOME.stopped,
   );
   expect(engine.failure.line).toBe(3);
+});
+
+test('it ends while its result is converted', () => {
+  let nowMs = 0;
+  const engine = new CompiledEngine({
+    host: { call: () => true, runsOn: () => false, log() {}, setReplicated() {}, allows: () => true, find: () => null },
+    version: '7.2.0',
+    steadyMs: () => ++nowMs,
+  });
+  engine.define('s', Buffer.from('local t = {} for i = 1, 20 do t = {t, t} end return t'));
+  expect(engine.run('s', new Args(), 0, 0, new ReplyWriter())).toBe(OUTCOME.stopped);
 });
