@@ -28,7 +28,7 @@ function regionFields(raft: RaftWords, region: RegionWords, steadyMs: number): [
   const nodes = description?.members.nodes ?? [];
   return Object.entries({
     role: roleIn(raft, region),
-    state: MODE_NAMES[region.mode],
+    state: region.isRepairing ? 'repairing' : MODE_NAMES[region.mode],
     term: status[STATUS.term],
     leader_id: status[STATUS.leader],
     voters: nodes.filter(({ isVoter }) => isVoter).length,
@@ -41,6 +41,7 @@ function regionFields(raft: RaftWords, region: RegionWords, steadyMs: number): [
     data_age_ms: dataAgeMs(region, steadyMs),
     lease_ms: Math.max(Math.floor(status[STATUS.leaseUntilMs] - steadyMs), 0),
     disk: description?.disk ?? 'ok',
+    failed_index: description?.failure?.index ?? 0,
   });
 }
 
@@ -53,6 +54,12 @@ export function raftSection({ raft, steadyMs, counters }: InfoSource, fields: In
   fields.add('raft_node_id', ownId(raft));
   for (const [name, value] of regionFields(raft, raft.regions[0], steadyMs())) fields.add(`raft_${name}`, value);
   fields.add('raft_relayed_commands', counters.sum('relayedCommands'));
+  const descriptions = regions.map(({ description }) => description.read());
+  fields.add(
+    'raft_repairs',
+    descriptions.reduce((sum, one) => sum + (one?.repairs ?? 0), 0),
+  );
+  fields.add('raft_repair_reason', descriptions.find((one) => one?.failure)?.failure?.message ?? '');
   fields.add('raft_regions', regions.length);
   for (const region of regions) {
     const shards = `${raft.regionOfShard.indexOf(region.number)}-${raft.regionOfShard.lastIndexOf(region.number)}`;

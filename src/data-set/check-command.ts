@@ -1,38 +1,52 @@
-/** `skein check <file …>`: verifies files of a data set, and cuts off a torn end on request. */
+/** `skein check <file …>`: verifies files of a data set. On request it runs their records, cuts off a torn end, and skips bad records. */
 
 import { readSync } from 'node:fs';
 import { totalmem } from 'node:os';
-import { join, resolve } from 'node:path';
+import { basename, dirname, join, resolve } from 'node:path';
 import { raftFolder } from '../admin/settings-raft.ts';
 import { DamagedRdbError } from '../datatypes/rdb-reader.ts';
 import { OPEN, realDirectory, systemFiles } from '../env/files.ts';
 import { RdbValueReader, READ } from '../keyspace/rdb-value-reader.ts';
+import { DamageError } from '../persistence/damage.ts';
+import { DataSetError, TOP_MANIFEST } from '../persistence/data-set.ts';
 import { type CheckedFile, checkFile, type RecordValidators } from '../persistence/file-check.ts';
+import { LostDurableDataError } from '../persistence/greatest-cut.ts';
+import { NoRoomForFileError } from '../persistence/rdb-load.ts';
 import type { ValueValidator } from '../persistence/rdb-survey.ts';
 import { checkNodeFolder } from '../raft/store/folder-check.ts';
 import { IDENTITY_FILE } from '../raft/store/node-identity.ts';
 import { ShardAccess } from '../shard/shard-access.ts';
 import { arenaRoom, createSharedMemory } from '../shard/shared-memory.ts';
+import { replayDataSet } from './data-set-replay.ts';
+import { claimFolder } from './folder-claim.ts';
+import { replayMember } from './member-replay.ts';
 import { loadableCommand } from './redis-records.ts';
+import { type Replayed, ReplayRefusedError } from './trial-replay.ts';
 
 /** Thread number in the temporary memory that values are read into. */
 const THREAD = 1;
 const BLOCKS_PER_STEP = 4096;
 
-const USAGE = `Usage: skein check [--fix] [--yes] <file> ...
+const USAGE = `Usage: skein check [--replay] [--fix] [--yes] [--databases <number>] <file> ...
 
 Verifies append-only files (of Skein and of Redis), RDB files, and manifests with all files that they name. For a folder it
 verifies the manifests in it, or else its RDB files and its appendonlydir or raft. Exit status 0: all files are valid.
-  --fix   cut off the torn end of a last file, after asking
-  --yes   do not ask
-Stop the server first. Two faults are found only when a server starts: a key that occurs twice in an RDB file, and a record with
-an unknown option.
+  --replay      also run the records of a data set of Skein or of a Raft member, and list those that cannot be applied.
+                This needs as much memory as the server
+  --fix         cut off the torn end of a last file, and skip the records that --replay finds, after asking.
+                The files with skipped records are kept. A Raft member that skips records becomes a new group
+  --yes         do not ask
+  --databases   the setting of a single server, if it is not 16
+Stop the server first. Without --replay, two faults are found only when a server starts: a key that occurs twice in an RDB file,
+and a record that cannot be applied.
 `;
 
 interface Options {
   paths: string[];
+  replay: boolean;
   fix: boolean;
   yes: boolean;
+  databases: number | null;
 }
 
 /** Returns the exit status. */
@@ -50,13 +64,7 @@ export function runCheck(args: readonly string[]): number {
   let allValid = true;
   for (const path of options.paths) {
     try {
-      const files = filesOf(resolve(path));
-      if (files.length === 0) {
-        process.stdout.write(`${path}: this folder has no manifest and no RDB file\n`);
-        allValid = false;
-      }
-      for (const file of files)
-        for (const checked of check(file, validators)) allValid = report(checked, options) && allValid;
+      allValid = checkPath(path, validators, options) && allValid;
     } catch (error) {
       if (!(error instanceof Error && 'syscall' in error)) throw error;
       process.stdout.write(`${path}: ${error.message}\n`);
@@ -65,6 +73,67 @@ export function runCheck(args: readonly string[]): number {
   }
   process.stdout.write(allValid ? 'All files are valid\n' : 'Not all files are valid\n');
   return allValid ? 0 : 1;
+}
+
+/** Checks what an argument names, and prints the results. Returns true if all of it is valid now. Throws system errors. */
+function checkPath(path: string, validators: RecordValidators, options: Options): boolean {
+  const files = filesOf(resolve(path));
+  if (files.length === 0) return complain(`${path}: this folder has no manifest and no RDB file`);
+  const folders = files.map(replayableFolder).filter((folder) => folder !== null);
+  for (const folder of options.fix ? folders : []) {
+    const inUse = claimFolder({ parent: dirname(folder), folder }, { atExit() {} });
+    if (inUse !== null) return complain(`${folder} is in use by a server. Stop it first.`);
+  }
+  let isValid = true;
+  for (const file of files)
+    for (const checked of check(file, validators)) isValid = report(checked, options) && isValid;
+  if (options.replay && folders.length === 0 && !files.every((file) => file.endsWith('.rdb')))
+    return complain(`${path}: --replay needs the whole folder of a data set of Skein, or of a Raft member`);
+  for (const folder of folders) {
+    if (options.replay || options.fix) isValid = checkRecords(folder, options) && isValid;
+    else process.stdout.write(`${folder}\n  its records were not run: --replay does that\n`);
+  }
+  return isValid;
+}
+
+function complain(line: string): false {
+  process.stdout.write(`${line}\n`);
+  return false;
+}
+
+/** Returns the folder of the data set or Raft member for which `file` stands, or null. */
+function replayableFolder(file: string): string | null {
+  if (isNodeFolder(file)) return file;
+  return basename(file) === TOP_MANIFEST ? dirname(file) : null;
+}
+
+/** Runs the records in `folder`, prints those that fail and, if requested, skips them for good. Returns true if none fails now. */
+function checkRecords(folder: string, options: Options): boolean {
+  process.stdout.write(`${folder}\n`);
+  try {
+    const replayed = isNodeFolder(folder) ? replayMember(folder) : replayDataSet(folder, options.databases);
+    return reportReplay(replayed, options);
+  } catch (error) {
+    const expected = [ReplayRefusedError, DamageError, DataSetError, LostDurableDataError, NoRoomForFileError];
+    if (!expected.some((kind) => error instanceof kind)) throw error;
+    return complain(`  NOT VALID: ${(error as Error).message}`);
+  }
+}
+
+function reportReplay({ skipped, plan, fix }: Replayed, options: Options): boolean {
+  if (skipped.length === 0) {
+    process.stdout.write('  all records can be applied\n');
+    return true;
+  }
+  process.stdout.write(`  NOT VALID: records that cannot be applied: ${skipped.length}\n`);
+  for (const { path, offset, message } of skipped) process.stdout.write(`    ${path}, byte ${offset}: ${message}\n`);
+  process.stdout.write(
+    '  --fix skips them. Their changes are lost, so their keys may differ from what clients have seen. All other records count, also\n' +
+      `  those of the same transactions. ${plan}\n`,
+  );
+  if (!options.fix || (!options.yes && !isConfirmed('  Skip these records? [y/N]: '))) return false;
+  process.stdout.write(`  Successfully skipped records: ${skipped.length}. ${fix()}\n`);
+  return true;
 }
 
 function check(path: string, validators: RecordValidators): Iterable<CheckedFile> {
@@ -109,9 +178,12 @@ function pathsIn(folder: string, ending: string): string[] {
 }
 
 function parse(args: readonly string[]): Options | null {
-  const options: Options = { paths: [], fix: false, yes: false };
-  for (const arg of args) {
+  const options: Options = { paths: [], replay: false, fix: false, yes: false, databases: null };
+  for (let i = 0; i < args.length; i++) {
+    const arg = args[i];
     if (arg === '--fix') options.fix = true;
+    else if (arg === '--replay') options.replay = true;
+    else if (arg === '--databases' && /^[1-9]\d{0,8}$/.test(args[i + 1] ?? '')) options.databases = Number(args[++i]);
     else if (arg === '--yes') options.yes = true;
     else if (arg.startsWith('-')) return null;
     else options.paths.push(arg);

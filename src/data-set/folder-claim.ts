@@ -18,7 +18,7 @@ export const ELSEWHERE = 'the journal is in another folder, because the setting 
 const held = new Set<net.Server>();
 
 /** Two paths to the same directory give the same name. */
-function nameOf({ parent, folder }: Place): string {
+function nameOf({ parent, folder }: Pick<Place, 'parent' | 'folder'>): string {
   mkdirSync(parent, { recursive: true });
   const { dev, ino } = statSync(parent, { bigint: true });
   return `skein:${dev}:${ino}:${basename(folder)}`;
@@ -55,7 +55,7 @@ export function claimNumber(place: Place): number {
 }
 
 /** Claims a place until the server ends. Returns null, or why it cannot. */
-export function claimFolder(place: Place, host: Host): string | null {
+export function claimFolder(place: Pick<Place, 'parent' | 'folder'>, host: Pick<Host, 'atExit'>): string | null {
   if (process.platform !== 'linux') return null;
   const server = net.createServer((socket) => socket.destroy());
   server.unref();

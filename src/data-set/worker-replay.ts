@@ -4,33 +4,30 @@
  */
 
 import type { CommandTable } from '../command-api/command.ts';
-import { COMMANDS } from '../commands/command-table.ts';
-import { DONE, type Executor } from '../dispatch/executor.ts';
+import type { Executor } from '../dispatch/executor.ts';
 import { systemFiles } from '../env/files.ts';
 import type { Host } from '../env/host.ts';
 import type { LoadShare, SyncLoadRequest } from '../messages/sync-messages.ts';
 import type { FromWorker, RecordsRequest, ReplayRequest } from '../messages/thread-messages.ts';
-import { ADVICE_FOR_FOLDERS, DamageError } from '../persistence/damage.ts';
+import { DamageError } from '../persistence/damage.ts';
 import { DataSetError } from '../persistence/data-set.ts';
 import { isRdbFile } from '../persistence/rdb-file-reader.ts';
 import type { SumShare } from '../persistence/rdb-input.ts';
 import { type LoadSteps, NoRoomForFileError, type RdbLoadParts, rdbLoadSteps, WAITS } from '../persistence/rdb-load.ts';
 import { type ScanOrder, TruncatedError } from '../persistence/recovery.ts';
-import { replaySteps } from '../persistence/replay.ts';
+import { type ReplayHandler, replaySteps } from '../persistence/replay.ts';
 import { scanSteps } from '../persistence/scan.ts';
 import type { ShardRange } from '../raft/core/raft-types.ts';
-import type { Args } from '../resp/args.ts';
-import { ReplyWriter } from '../resp/reply-writer.ts';
 import { noteLoaded } from '../shard/load-progress.ts';
 import type { ShardAccess } from '../shard/shard-access.ts';
-import { PROCESS_BITS, type ShardHeader } from '../shard/shared-memory.ts';
+import type { ShardHeader } from '../shard/shared-memory.ts';
+import { JournalRecords } from './journal-records.ts';
 import { LoadDelay } from './load-delay.ts';
 import { shardsOf } from './load-shares.ts';
 import type { RecordedScripts } from './recorded-scripts.ts';
 import { loadRecords } from './redis-records.ts';
 import { syncLoadSteps } from './sync-load.ts';
 
-const MINUS = 45;
 const SLICE_MS = 5;
 
 export interface WorkerLoadParts {
@@ -198,65 +195,37 @@ export class WorkerLoader {
 
   private *replayJob({ shard, files }: ReplayRequest): Job {
     const executor = this.parts.makeExecutor();
-    const reply = new ReplyWriter();
+    const records = new JournalRecords(executor, this.parts.access, shard);
     const header = this.parts.access.headers[shard];
     let commands = 0;
     const progress = (bytes: number): void => noteLoaded(header, bytes);
-    const handler = {
-      apply: (db: number, args: Args) => {
-        if (!this.apply(executor, shard, db, args, reply)) return false;
+    const handlerFor = (path: string): ReplayHandler => ({
+      apply: (db, args, offset) => {
+        if (!records.apply(db, args, path, offset)) return false;
+        this.delay.loaded(1);
         commands++;
         return true;
       },
       progress,
       singleSteps: () => this.delay.isOn,
-    };
+    });
     for (const file of files) {
       if (isRdbFile(systemFiles, file.path))
         commands += (yield* rdbLoadSteps(
           file.path,
           this.rdbParts((one) => one === shard, 0, header),
         )).keys;
-      else yield* replaySteps(systemFiles, [file], handler);
+      else yield* replaySteps(systemFiles, [file], handlerFor(file.path));
     }
     executor.batch.clear();
     yield* this.waitForDelay();
     return { kind: 'replayed', shard, commands };
   }
-
-  /** Runs a record. Returns false if the latch is busy or the server's state has changed; then it must be called again. */
-  private apply(executor: Executor, own: number, db: number, args: Args, reply: ReplyWriter): boolean {
-    const command = COMMANDS.lookupOwn(args);
-    if (command === null || command.run === null)
-      throw new ReplayError(`the journal of shard ${own} holds ${args.text(0)}`);
-    const shard = executor.router.routeReplay(command, args, db, own);
-    if (shard !== own) throw new ReplayError(`the journal of shard ${own} holds a key of shard ${shard}`);
-    executor.gateBits = this.parts.access.stateBits() & PROCESS_BITS;
-    if (executor.execute(command, args, reply, db, true) !== DONE) return false;
-    if (reply.pos > 0 && reply.buf[0] === MINUS) {
-      throw new ReplayError(
-        `replaying ${args.text(0)} in shard ${own}: ${reply.buf.toString('latin1', 1, reply.pos).trimEnd()}`,
-      );
-    }
-    reply.rewind(0);
-    this.delay.loaded(1);
-    return true;
-  }
-}
-
-/**
- * A record of Skein's own journal failed. Journals hold effects of commands that succeeded, so this means damage or a bug, and later
- * records would change something else. The start is refused. (Records of a Redis server may fail, see redis-records.ts.)
- */
-class ReplayError extends Error {
-  constructor(problem: string) {
-    super(`${problem}. ${ADVICE_FOR_FOLDERS}`);
-  }
 }
 
 /** Is the error caused by the data or the disk, not by a bug? */
 function isDataError(error: unknown): error is Error {
-  if (error instanceof DamageError || error instanceof DataSetError || error instanceof ReplayError) return true;
+  if (error instanceof DamageError || error instanceof DataSetError) return true;
   if (error instanceof NoRoomForFileError || error instanceof TruncatedError) return true;
   return error instanceof Error && 'syscall' in error;
 }

@@ -307,7 +307,8 @@ export class Executor {
   /** A command failed after its first change: marks its shards as unusable and ends the process (rule "half a change ends the process"). */
   poison(error: unknown): never {
     const ctx = this.ctx;
-    for (let i = 0; i < ctx.heldCount; i++) this.headers[ctx.held[i]].i32[SHARD.poisoned] = 1;
+    // The caller of a replay ends the process with the name of the record. At this mark, the acceptor could do so first and without it.
+    if (!ctx.replaysRecords) for (let i = 0; i < ctx.heldCount; i++) this.headers[ctx.held[i]].i32[SHARD.poisoned] = 1;
     this.fail(error);
   }
 

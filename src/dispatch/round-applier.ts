@@ -12,8 +12,8 @@ import { RequestReader } from '../resp/request-reader.ts';
 import { SHARD_F64 } from '../shard/shared-memory.ts';
 import type { Executor } from './executor.ts';
 import { PipelineReader } from './pipeline-reader.ts';
+import { describeFailedRecord, HalfAppliedError, routeRecord, takeReplyError } from './record-errors.ts';
 
-const MINUS = 45;
 /** A shard's time follows the leader's clock by at most this much. Else one wrong clock would stop time in the whole group. */
 export const MOST_AHEAD_MS = 5000;
 
@@ -22,9 +22,14 @@ export class RoundApplier {
   private readonly pipeline: PipelineReader;
   private readonly reader = new RequestReader();
   private readonly reply = new ReplyWriter();
+  private readonly onBadRecord: (error: BadRoundError) => void;
 
-  /** `executor`: its context has no takers, and only this object uses it. */
-  constructor(executor: Executor) {
+  /**
+   * `executor`: its context has no takers, and only this object uses it. `onBadRecord` is called for a record that cannot be applied, under
+   * the latches of what the round has changed. If it returns, the record is skipped. If it throws, `apply` ends with that error.
+   */
+  constructor(executor: Executor, onBadRecord: (error: BadRoundError) => void) {
+    this.onBadRecord = onBadRecord;
     const { ctx, commands } = executor;
     this.executor = executor;
     this.pipeline = new PipelineReader(executor, { lookup: (args) => commands.lookupOwn(args) });
@@ -35,20 +40,25 @@ export class RoundApplier {
 
   /**
    * Applies the parts for `shards`. False: a latch is busy, nothing has happened, and the doorbell will ring. `priority` as in
-   * Executor.executeWaiting. If it throws BadRoundError the latches stay taken (rule "half a change ends the process").
+   * Executor.executeWaiting.
    */
   apply(round: Buffer, shards: ShardRange, nowMs: number, priority = false): boolean {
     const { executor } = this;
     const { ctx, latching } = executor;
-    const parts = partsOfRound(round).filter(({ shard }) => shard >= shards.first && shard < shards.end);
+    const parts = this.partsOf(round)?.filter(({ shard }) => shard >= shards.first && shard < shards.end);
+    if (parts === undefined) return true;
     this.hold(parts);
     if (!latching.acquireWaiting(priority)) return false;
     ctx.loadedMs = this.enterShards(timeOfRound(round), shards, nowMs);
     ctx.begin(ctx.args, this.reply, 0, 0, false);
-    for (const part of parts) this.applyPart(part);
-    this.hold(parts);
-    executor.publish();
-    latching.release();
+    try {
+      for (const part of parts) this.applyPart(part, part.records.byteOffset - round.byteOffset);
+    } catch (error) {
+      // After any other error the latches stay taken (rule "half a change ends the process").
+      if (error instanceof BadRoundError) this.release(parts);
+      throw error;
+    }
+    this.release(parts);
     return true;
   }
 
@@ -71,39 +81,72 @@ export class RoundApplier {
     return Math.max(shardsMs, roundMs);
   }
 
+  /** Returns null if the round is malformed, and has been skipped. */
+  private partsOf(round: Buffer): RoundPart[] | null {
+    try {
+      return partsOfRound(round);
+    } catch (error) {
+      if (!(error instanceof BadRoundError)) throw error;
+      this.onBadRecord(error);
+      return null;
+    }
+  }
+
+  private release(parts: readonly RoundPart[]): void {
+    this.hold(parts);
+    this.executor.publish();
+    this.executor.latching.release();
+  }
+
   private hold(parts: readonly RoundPart[]): void {
     const { ctx } = this.executor;
     ctx.heldCount = 0;
     for (const { shard } of parts) ctx.held[ctx.heldCount++] = shard;
   }
 
-  private applyPart({ shard, records }: RoundPart): void {
+  /** `start`: where the records begin in their round. */
+  private applyPart({ shard, records }: RoundPart, start: number): void {
     const { pipeline } = this;
     let db = 0;
-    for (let at = 0; at < records.length; at = pipeline.ends[pipeline.count - 1]) {
-      if (pipeline.read(this.reader, records, at, records.length, db) < 0)
-        throw new BadRoundError(`a record of shard ${shard} is malformed`);
-      for (let i = 0; i < pipeline.count; i++) {
+    for (let at = 0; at < records.length; ) {
+      if (pipeline.read(this.reader, records, at, records.length, this.isDatabase(db) ? db : 0) < 0) {
+        this.reader.forget();
+        return this.onBadRecord(
+          new BadRoundError(`the rest of the records of shard ${shard} is malformed`, start + at),
+        );
+      }
+      for (let i = 0; i < pipeline.count; at = pipeline.ends[i++]) {
         const command = pipeline.commands[i];
         const args = pipeline.args[i];
-        if (command !== null && command.run !== null) this.run(command, args, shard, db);
-        else if (command?.fullName === 'select') db = Number(args.text(1));
-        else throw new BadRoundError(`this version does not know the command ${args.text(0)}`);
+        if (command?.fullName === 'select' && args.count === 2) db = Number(args.text(1));
+        else this.run(command, args, shard, db, start + at);
       }
     }
   }
 
-  private run(command: Command, args: Args, shard: number, db: number): void {
+  private isDatabase(db: number): boolean {
+    return Number.isInteger(db) && db >= 0 && db < this.executor.ctx.spaces[0].databases;
+  }
+
+  private run(command: Command | null, args: Args, shard: number, db: number, offset: number): void {
+    const { executor } = this;
+    const error = routeRecord(executor, command, args, db, shard) ?? this.runRouted(command!, args, db);
+    if (error !== null)
+      this.onBadRecord(new BadRoundError(describeFailedRecord(executor, command, args, db, error), offset));
+  }
+
+  /** Returns the error of the record, or null. */
+  private runRouted(command: Command, args: Args, db: number): string | null {
     const { executor, reply } = this;
-    if (executor.router.routeReplay(command, args, db, shard) !== shard)
-      throw new BadRoundError(`a record of shard ${shard} names a key of another shard`);
     executor.ctx.beginNextOfBatch(args, db, false);
-    executor.runCommand(command, args, reply);
+    try {
+      executor.runCommand(command, args, reply);
+    } catch (error) {
+      if (error instanceof HalfAppliedError)
+        error.message = describeFailedRecord(executor, command, args, db, error.message);
+      throw error;
+    }
     if (executor.large.active) executor.large.finish(reply);
-    if (reply.pos > 0 && reply.buf[0] === MINUS)
-      throw new BadRoundError(
-        `${command.fullName} in shard ${shard}: ${reply.buf.toString('latin1', 1, reply.pos - 2)}`,
-      );
-    reply.rewind(0);
+    return takeReplyError(reply);
   }
 }

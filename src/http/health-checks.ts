@@ -6,10 +6,11 @@ export function answerLiveness(exchange: HttpExchange): void {
   exchange.send(200, 'text/plain', 'ok\n');
 }
 
-/** The server has loaded its data, so commands do not get LOADING. As a replica it has not stopped at an error. */
+/** The server has loaded its data, so commands do not get LOADING. As a replica it has not stopped at an error, and as a Raft member it needs no repair. */
 export function answerReadiness(exchange: HttpExchange): void {
-  const { loading, replication } = exchange.client.server;
+  const { loading, replication, raft } = exchange.client.server;
   // The path needs no login, so it does not quote the error, which can name a key.
   if (replication.isStopped) exchange.send(503, 'text/plain', 'replication has stopped\n');
+  else if (raft?.isRepairing) exchange.send(503, 'text/plain', 'repairing\n');
   else exchange.send(loading ? 503 : 200, 'text/plain', loading ? 'loading\n' : 'ok\n');
 }

@@ -16,6 +16,15 @@ export function addRaftMetrics(metrics: MetricText, { raft, counters, steadyMs }
   gauge('commit_index', 'The last round that a majority has.', ({ status }) => status[STATUS.committed]);
   gauge('applied_index', 'The last committed round in memory.', ({ status }) => status[STATUS.applied]);
   gauge('disk_ok', 'The log can be written.', ({ description }) => +(description.read()?.disk === 'ok'));
+  gauge('is_repairing', 'The data is discarded, because a round cannot be applied.', (region) => +region.isRepairing);
+  metrics.each(
+    'skein_raft_repairs_total',
+    'counter',
+    'Rounds that could not be applied.',
+    regions,
+    ({ number }) => ({ region: number }),
+    ({ description }) => description.read()?.repairs ?? 0,
+  );
   gauge(
     'data_age_seconds',
     'Greatest age of the data here. Negative: unknown.',

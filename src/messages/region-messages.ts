@@ -12,6 +12,8 @@ export interface DataPorts {
 export type RegionTask =
   | { kind: 'open' | 'lead' | 'pause' | 'resume' | 'depose' }
   | { kind: 'load'; path: string | null }
+  /** A round has failed: the shards are emptied, and stay in the mode `loading`. */
+  | { kind: 'discard' }
   /** A `save` will come. */
   | { kind: 'prepare' }
   | { kind: 'save'; path: string };
@@ -31,6 +33,8 @@ export interface ApplyOrder extends RegionOrder {
 export interface RegionOutcome {
   problem?: string;
   needsRebuild?: boolean;
+  /** The round at this position of an ApplyOrder cannot be applied. `offset` and `message` are those of BadRoundError. */
+  failed?: { position: number; offset: number; message: string };
   /** A snapshot has begun at these heads of the region's shards. A second outcome follows. */
   heads?: number[];
 }

@@ -61,6 +61,8 @@ export interface ShutdownParts {
 }
 
 export class Shutdown {
+  /** The shutdown has begun, but still waits until other members of the Raft group lead. */
+  isHandingOver = false;
   private readonly parts: ShutdownParts;
   private readonly control: JournalControl;
   /** Steady ms of the last signal, unless its shutdown failed with the snapshot. */
@@ -150,7 +152,9 @@ export class Shutdown {
     this.refusals.push(refuse);
     log.line('warning', 'User requested shutdown...');
     if (!request.now && !(await replicas.wait())) return this.goOn();
+    this.isHandingOver = true;
     if (!request.now) await this.parts.raft?.shutdownStep('retire');
+    this.isHandingOver = false;
     this.parts.manager.send('STOPPING=1\n');
     await underAllLatchesSoon(access, () => access.setState(STATE.shuttingDown, true));
     await this.parts.stopSaving();

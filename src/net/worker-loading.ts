@@ -5,6 +5,7 @@ import { RecordedScripts } from '../data-set/recorded-scripts.ts';
 import { WorkerLoader } from '../data-set/worker-replay.ts';
 import { executorParts } from '../dispatch/create-worker.ts';
 import { Executor } from '../dispatch/executor.ts';
+import { failHalfApplied } from '../dispatch/record-errors.ts';
 import type { EngineParts } from '../scripting/compiled-engine.ts';
 import type { WorkerThread } from './worker-thread.ts';
 
@@ -35,5 +36,5 @@ export function replayExecutor({ host, parts, access, scripting }: WorkerThread)
   ctx.maxBulkBytes = Number.MAX_SAFE_INTEGER;
   ctx.loadedMs = host.clock.wallMs();
   access.usage.advance(host.clock.monotonicMs());
-  return new Executor({ ...executorParts(parts), ctx });
+  return new Executor({ ...executorParts(parts), ctx, fail: failHalfApplied });
 }

@@ -23,3 +23,15 @@ export class UnknownDataError extends DamageError {
     super(path, offset, problem, advice, 'cannot be loaded');
   }
 }
+
+/** The way past a record of a Raft log that no member can apply. */
+export const ADVICE_FOR_BAD_ROUNDS =
+  'Stop all members, and run skein check --replay --fix <dir> on the one with the longest log. It skips the record, keeps the old ' +
+  'files and makes that member a new group (RAFT.md, "When a round cannot be applied").';
+
+/** The file is intact, but the record that begins at `offset` fails when it runs. */
+export class BadRecordError extends DamageError {
+  constructor(path: string, offset: number, message: string, advice: string) {
+    super(path, offset, message, advice, 'has a record that cannot be applied');
+  }
+}

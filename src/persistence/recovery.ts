@@ -40,10 +40,24 @@ export class TruncatedError extends Error {}
 
 /** Steps 1 and 2. Throws DamageError, LostDurableDataError, TruncatedError and system errors. */
 export function recoverShards(place: Place, dataSet: DataSet, options: RecoveryOptions): RecoveredShard[] {
-  const scans = scanOrders(place, dataSet).map(({ shard, shards, files }) =>
-    scanShard(place.files, files, shard, shards),
-  );
-  return cutShards(place, scans, options);
+  return cutShards(place, scanAll(place, dataSet), options);
+}
+
+/** Step 1 alone: returns by shard the files that a start would replay, and changes nothing. Throws like recoverShards. */
+export function filesToReplay(place: Place, dataSet: DataSet): RecoveredShard['files'][] {
+  const scans = scanAll(place, dataSet);
+  const cut = safeCut(scans);
+  return scans.map((scan, shard) => replayRanges(scan, cutPlace(scan, cut[shard])));
+}
+
+function safeCut(scans: readonly ScanResult[]): number[] {
+  const cut = greatestCut(scans);
+  checkSafe(scans, cut);
+  return cut;
+}
+
+function scanAll(place: Place, dataSet: DataSet): ScanResult[] {
+  return scanOrders(place, dataSet).map(({ shard, shards, files }) => scanShard(place.files, files, shard, shards));
 }
 
 /** The files of a shard, to be scanned on any thread. */
@@ -64,8 +78,7 @@ export function scanOrders(place: Place, { shards }: DataSet): ScanOrder[] {
 
 /** Like recoverShards, with the results of scans that the caller has done. */
 export function cutShards(place: Place, scans: readonly ScanResult[], options: RecoveryOptions): RecoveredShard[] {
-  const cut = greatestCut(scans);
-  checkSafe(scans, cut);
+  const cut = safeCut(scans);
   const places = scans.map((scan) => cutPlace(scan, cut[scan.shard]));
   scans.forEach((scan, shard) => {
     const bytes = bytesCut(scan, places[shard]);
@@ -126,12 +139,16 @@ function applyCut(place: Place, scan: ScanResult, shards: number, cut: number, a
   files.syncData(fd);
   return {
     shard: scan.shard,
-    files: scan.files.map(({ path }, index) => ({ path, end: replayEnd(index, lastIndex, at) })),
+    files: replayRanges(scan, at),
     position: cut,
     fd,
     fileBytes: begun?.fileBytes ?? end,
     salt: begun?.salt ?? scan.salt,
   };
+}
+
+function replayRanges({ files }: ScanResult, at: CutPlace): RecoveredShard['files'] {
+  return files.map(({ path }, index) => ({ path, end: replayEnd(index, files.length - 1, at) }));
 }
 
 function replayEnd(index: number, lastIndex: number, at: CutPlace): number {

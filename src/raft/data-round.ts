@@ -14,8 +14,16 @@ export interface RoundPart {
   readonly records: Buffer;
 }
 
-/** A committed round cannot be applied. The node must stop, because later rounds build on it. */
-export class BadRoundError extends Error {}
+/** A round cannot be applied. Later rounds build on it, so the data is of no use any more. */
+export class BadRoundError extends Error {
+  /** Where the record begins in the bytes of the round. */
+  readonly offset: number;
+
+  constructor(message: string, offset = 0) {
+    super(message);
+    this.offset = offset;
+  }
+}
 
 /** Returns the position behind the head. */
 export function writeRoundHead(round: Buffer, nowMs: number): number {

@@ -4,7 +4,10 @@ import { type Message, ROUND_KINDS, type Round } from './core/raft-types.ts';
 /** The bytes are no message. Ends the link, not the server. */
 export class BadMessageError extends Error {}
 
-type FieldsOf<K> = Record<Exclude<keyof Extract<Message, { kind: K }>, 'kind' | 'rounds'>, 'number' | 'flag'>;
+type FieldsOf<K> = Record<
+  Exclude<keyof Extract<Message, { kind: K }>, 'kind' | 'rounds' | 'failedIndex'>,
+  'number' | 'flag'
+>;
 
 const ENVELOPE = { from: 'number', to: 'number', term: 'number' } as const;
 /** The order of kinds and fields is the format. */
@@ -42,7 +45,21 @@ export function encodeMessage(region: number, message: Message): Uint8Array[] {
   for (const { name, at } of LAYOUTS[kind]) head.writeDoubleLE(Number(message[name as keyof Message]), at);
   const parts: Uint8Array[] = [head];
   if (message.kind === 'append') for (const round of message.rounds) parts.push(encodeRoundHead(round), round.bytes);
+  else if (message.kind === 'appended' && message.failedIndex !== undefined)
+    parts.push(encodeNumber(message.failedIndex));
   return parts;
+}
+
+function encodeNumber(value: number): Buffer {
+  const bytes = Buffer.allocUnsafe(8);
+  bytes.writeDoubleLE(value);
+  return bytes;
+}
+
+function decodeNumber(bytes: Buffer, offset: number, name: string): number {
+  const value = bytes.readDoubleLE(offset);
+  if (!Number.isSafeInteger(value) || value < 0) throw new BadMessageError(`a message has ${value} as ${name}`);
+  return value;
 }
 
 function encodeRoundHead({ kind, term, bytes }: Round): Buffer {
@@ -63,13 +80,15 @@ export function decodeMessage(bytes: Buffer): Message {
   if (!(kind < KINDS.length)) throw new BadMessageError('a message has an unknown kind');
   const end = headBytes(kind);
   const hasRounds = KINDS[kind] === 'append';
-  if (hasRounds ? bytes.length < end : bytes.length !== end) throw new BadMessageError('a message has a wrong length');
+  const hasFailedIndex = KINDS[kind] === 'appended' && bytes.length === end + 8;
+  if (hasRounds || hasFailedIndex ? bytes.length < end : bytes.length !== end)
+    throw new BadMessageError('a message has a wrong length');
   const message: Record<string, unknown> = { kind: KINDS[kind] };
   for (const { name, isFlag, at } of LAYOUTS[kind]) {
-    const value = bytes.readDoubleLE(at);
-    if (!Number.isSafeInteger(value) || value < 0) throw new BadMessageError(`a message has ${value} as ${name}`);
+    const value = decodeNumber(bytes, at, name);
     message[name] = isFlag ? value !== 0 : value;
   }
+  if (hasFailedIndex) message['failedIndex'] = decodeNumber(bytes, end, 'failedIndex');
   if (hasRounds) message['rounds'] = decodeRounds(bytes, end, message['previousIndex'] as number);
   return message as unknown as Message;
 }

@@ -6,12 +6,13 @@
  *   descriptions   JSON for each region
  *
  * Invariant 1: a mode changes under all latches, together with the generation of the state word (rule "decide under the latch").
+ *              Only a round that fails sets the mode `loading` under fewer latches, namely those of the shards that it has changed.
  * Invariant 2: only the Raft thread writes the status. It stores `committed` before it moves a durable position.
  */
 import { sparseBytes } from '../../native-free-shm/shared-bytes.ts';
 import { SharedJson } from '../../native-free-shm/shared-json.ts';
 import type { Members, NodeId, Role, ShardRange } from './core/raft-types.ts';
-import type { DiskState, RegionStatus } from './region-ports.ts';
+import type { ApplyFailure, DiskState, RegionStatus } from './region-ports.ts';
 
 /** What commands may do with the shards of a region. */
 export const MODE = {
@@ -53,6 +54,7 @@ const COPIES_ASKED = 11;
 const FOLLOWERS = 12;
 const MOST_FOLLOWERS = 35;
 const MODE_WORD = 48;
+const REPAIRING_WORD = 49;
 const TICKETS_AT = 448;
 const REGION_BYTES = 512;
 const DESCRIPTION_BYTES = 32 * 1024;
@@ -62,6 +64,8 @@ export interface RegionDescription {
   readonly role: Role;
   readonly disk: DiskState;
   readonly members: Members;
+  readonly failure: ApplyFailure | null;
+  readonly repairs: number;
 }
 
 /** This node. The Raft thread writes it. */
@@ -113,6 +117,15 @@ export class RegionWords {
 
   set mode(mode: number) {
     this.status[MODE_WORD] = mode;
+  }
+
+  /** It has discarded its data because it cannot apply a round, and has not loaded a snapshot yet. */
+  get isRepairing(): boolean {
+    return this.status[REPAIRING_WORD] !== 0;
+  }
+
+  set isRepairing(isRepairing: boolean) {
+    this.status[REPAIRING_WORD] = +isRepairing;
   }
 
   /** Since its last load, memory has reached a commit index that a leader named. */
@@ -212,6 +225,11 @@ export class RaftWords {
   /** Also: a region has loaded its snapshot, but may lack much of the log behind it. */
   get isBehind(): boolean {
     return this.isIncomplete || this.regionOfShard.some((number) => !this.regions[number].hasCaughtUp);
+  }
+
+  /** Some region has discarded its data because it cannot apply a round, and has not loaded a snapshot yet. */
+  get isRepairing(): boolean {
+    return this.regions.some((region) => region.isRepairing);
   }
 
   get leadsAny(): boolean {

@@ -17,6 +17,15 @@ export type Done = (error: Error | null) => void;
 /** The error of `RegionData.save` while the process writes another snapshot, such as that of BGSAVE. */
 export const SAVE_LATER = 'another snapshot is in progress';
 
+/** A committed round that the data cannot apply. Plain data. */
+export interface ApplyFailure {
+  readonly index: number;
+  /** Where the record begins in the bytes of the round. */
+  readonly offset: number;
+  /** Names the command and its error. */
+  readonly message: string;
+}
+
 export interface StoredSnapshot {
   readonly head: SnapshotHead;
   readonly path: string;
@@ -38,6 +47,8 @@ export interface RegionStore {
   append(rounds: readonly Round[], done: Done): void;
   /** Stored rounds from `first` to at most `last`: at least one, and no further one once they have `maxBytes`. */
   read(first: number, last: number, maxBytes: number): Round[];
+  /** The file that has a stored round, and the offset of the round's bytes in it. */
+  locate(index: number): { path: string; offset: number };
   dropAfter(index: number): void;
   /** Drops all rounds; the next one will be `index + 1`. The driver repeats it at the start if the log does not fit the snapshot. */
   resetLog(index: number): void;
@@ -75,8 +86,11 @@ export interface Peers {
 export interface RegionData {
   /** Empties the region's shards and loads a snapshot. It skips keys of other shards: the file may be older than a split. */
   load(path: string | null, done: Done): void;
-  /** Applies committed rounds of the kind `data`, each as one unit. It skips the parts for other shards. An error stops the node. */
-  apply(rounds: readonly Round[], done: Done): void;
+  /**
+   * Applies committed rounds of the kind `data`, each as one unit. It skips the parts for other shards. After a failure no read has seen a
+   * part of that round, the region's shards are empty, and they serve nothing until the next `load`.
+   */
+  apply(rounds: readonly Round[], done: (failure: ApplyFailure | null) => void): void;
   /** From now on commands run here, and writes are not paused. Memory has all committed rounds. */
   lead(done: () => void): void;
   /** Leader: all that was published since the last cut, or null. It becomes the round at `index`. */
@@ -128,6 +142,10 @@ export interface RegionStatus {
   /** Memory has all that was committed anywhere before this time. */
   freshAtMs: number;
   disk: DiskState;
+  /** The node has discarded its data because of this round, and waits for a snapshot. The same object until it changes. */
+  failure: ApplyFailure | null;
+  /** How often it has discarded its data for such a reason since the start. */
+  repairs: number;
   /** Leader: how far each other member has stored the log. */
   followers: readonly { readonly match: number }[];
 }
@@ -159,6 +177,7 @@ export interface RegionHost {
   /** Runs `task` after the events that are ready now. */
   defer(task: () => void): void;
   log(text: string): void;
+  warn(text: string): void;
   /** The node cannot go on. */
   fatal(error: Error): void;
   wantedRegions(): number;

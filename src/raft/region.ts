@@ -144,6 +144,7 @@ export class Region implements DriverContext {
     this.core.mayCampaign = this.birthIndex !== Infinity;
     this.core.isLoading = this.driver.needsLoad;
     this.core.tick(nowMs);
+    this.driver.repair.step(nowMs);
     if (this.core.leadership && this.tasks.isIdle) this.findTask(this.core.leadership, nowMs);
     if (this.takeOvers.length > 0) this.pursueTakeOver(nowMs);
     this.wake();
@@ -171,6 +172,7 @@ export class Region implements DriverContext {
   /** Follower: asks the leader to hand over, and waits until this node serves. */
   takeOver(done: Done): void {
     if (!isVoter(this.core.log.members, this.host.id)) return done(new Error('this node is not a voter'));
+    if (this.core.failedIndex > 0) return done(new Error('this node waits for a snapshot that repairs its data'));
     const nowMs = this.host.nowMs();
     this.takeOvers.push({ untilMs: nowMs + TAKE_OVER_ELECTIONS * this.host.timing.electionMs, done });
     this.askAtMs = nowMs;
@@ -198,6 +200,10 @@ export class Region implements DriverContext {
 
   report(text: string): void {
     this.host.log(`Raft region ${this.number}: ${text}`);
+  }
+
+  warn(text: string): void {
+    this.host.warn(`Raft region ${this.number}: ${text}`);
   }
 
   fail(error: Error): void {

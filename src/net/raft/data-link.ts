@@ -11,7 +11,7 @@ import type { DataPorts, RegionOutcome, RegionTask } from '../../messages/region
 import type { Round, ShardRange } from '../../raft/core/raft-types.ts';
 import { inSlices } from '../../raft/long-work.ts';
 import { RaftWords, type RegionDescription, type RegionWords, STATUS, TICKET } from '../../raft/raft-memory.ts';
-import type { Done, RegionData, RegionStatus } from '../../raft/region-ports.ts';
+import type { ApplyFailure, Done, RegionData, RegionStatus } from '../../raft/region-ports.ts';
 import { RoundCutter } from '../../raft/round-cutter.ts';
 import { FIRST_WORKER, PROCESS, type SharedMemory } from '../../shard/shared-memory.ts';
 
@@ -123,16 +123,23 @@ class LinkedRegion implements RegionData {
     this.ask({ kind: 'load', path }, (outcome) => done(errorOf(outcome)));
   }
 
-  apply(rounds: readonly Round[], done: Done): void {
+  apply(rounds: readonly Round[], done: (failure: ApplyFailure | null) => void): void {
     const { link, words, shards } = this;
     let length = 0;
     const ends = rounds.map(({ bytes }) => (length += bytes.length));
     const all = Buffer.allocUnsafeSlow(length);
     for (const [i, { bytes }] of rounds.entries())
       inSlices(bytes.length, (from, to) => all.set(bytes.subarray(from, to), ends[i] - bytes.length + from));
+    const take = ({ failed }: RegionOutcome): void => {
+      if (failed === undefined) return done(null);
+      const { position, offset, message } = failed;
+      this.ask({ kind: 'discard' }, () => done({ index: rounds[position].index, offset, message }));
+    };
     const send = (): void => {
+      // A round that fails changes the mode of its region. That must not reach the shards of a region that has just split off.
+      if (link.openingRegions > 0) return void setTimeout(send, APPLY_GAP_MS);
       this.appliedAtMs = systemClock.steadyMs();
-      const id = link.expect((outcome) => done(errorOf(outcome)));
+      const id = link.expect(take);
       link.ports.worker.postMessage({ id, region: words.number, shards, bytes: all.buffer, ends }, [all.buffer]);
     };
     const delayMs = Math.floor(this.appliedAtMs + APPLY_GAP_MS - systemClock.steadyMs());
@@ -198,13 +205,14 @@ class LinkedRegion implements RegionData {
 
   publish(status: RegionStatus): void {
     const { words, description: last, link } = this;
-    const { role, disk, members } = status;
-    const isDescribed = last?.role === role && last.disk === disk && last.members === members;
+    const { role, disk, members, failure, repairs } = status;
+    const isDescribed =
+      last?.role === role && last.disk === disk && last.members === members && last.failure === failure;
     const hasNewLeader = words.status[STATUS.leader] !== status.leader;
     const hasConfirmed =
       words.confirmedTicket(TICKET.index) !== status.indexReadsConfirmed ||
       words.confirmedTicket(TICKET.log) !== status.logReadsConfirmed;
-    if (!isDescribed) words.description.write((this.description = { role, disk, members }));
+    if (!isDescribed) words.description.write((this.description = { role, disk, members, failure, repairs }));
     words.store(link.openingRegions === 0 ? status : this.withOldFreshness(status));
     if (!isDescribed || hasNewLeader) link.ringWorkers();
     else if (hasConfirmed || words.takeCopiesAsked()) link.ringWaiters();

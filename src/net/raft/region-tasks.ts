@@ -75,6 +75,7 @@ export class RegionTasks {
       if (order.kind === 'save') return await this.save(order.shards, order.path, begun);
       if (order.kind === 'depose') return await this.changes(() => this.depose(order));
       if (order.kind === 'load') await this.load(order, order.path);
+      else if (order.kind === 'discard') await this.empty(order);
       else if (order.kind === 'prepare') await this.acceptor.snapshots.prepare();
       else await this.changes(() => this[order.kind as 'open' | 'lead' | 'pause' | 'resume'](order));
       return {};
@@ -116,22 +117,30 @@ export class RegionTasks {
     return { needsRebuild };
   }
 
-  private async load({ region, shards }: RegionOrder, path: string | null): Promise<void> {
+  private empty({ region, shards }: RegionOrder): Promise<void> {
     const { acceptor } = this;
-    await this.changes(async () => {
+    return this.changes(async () => {
       await this.setMode(region, MODE.loading);
       await this.onAllWorkers('fail', shards);
       acceptor.supervisor.send(0, { kind: 'region-step', step: 'empty', shards });
       await acceptor.supervisor.next(0, 'region-stepped');
     });
+  }
+
+  private async load(order: RegionOrder, path: string | null): Promise<void> {
+    const { acceptor } = this;
+    const { region, shards } = order;
+    await this.empty(order);
     if (path !== null)
       await this.loads(() => loadRdbFile(path, { keepsExpired: true, checksSums: true, shards }, acceptor));
     await this.changes(() => this.setMode(region, MODE.following, () => recountByRules(acceptor.access)));
+    this.raft.regions[region].isRepairing = false;
   }
 
   private async save(range: ShardRange, path: string, begun: (outcome: RegionOutcome) => void): Promise<RegionOutcome> {
     const { snapshots, shutdown } = this.acceptor;
-    if (shutdown.hasBegun) return { problem: 'the server is shutting down' };
+    // A leader may owe its followers a snapshot before it can hand over.
+    if (shutdown.hasBegun && !shutdown.isHandingOver) return { problem: 'the server is shutting down' };
     if (snapshots.running) return { problem: SAVE_LATER };
     const journals = this.journalsOf(range);
     const shards = journals.map(({ shard }) => shard);

@@ -1,9 +1,12 @@
 /** Worker 0 applies the rounds that the Raft thread sends, in slices, so that it keeps serving its clients. */
 import type { MessagePort } from 'node:worker_threads';
 import { COUNTER } from '../../admin/server-counters.ts';
+import { HalfAppliedError } from '../../dispatch/record-errors.ts';
 import { RoundApplier } from '../../dispatch/round-applier.ts';
-import type { ApplyOrder } from '../../messages/region-messages.ts';
+import type { ApplyOrder, RegionOutcome } from '../../messages/region-messages.ts';
+import { ADVICE_FOR_BAD_ROUNDS } from '../../persistence/damage.ts';
 import { BadRoundError } from '../../raft/data-round.ts';
+import { MODE } from '../../raft/raft-memory.ts';
 import { STATE } from '../../shard/shared-memory.ts';
 import { replayExecutor } from '../worker-loading.ts';
 import type { WorkerThread } from '../worker-thread.ts';
@@ -28,7 +31,10 @@ export class RoundQueue {
     executor.ctx.listeners = worker.executor.ctx.listeners;
     this.worker = worker;
     this.port = port;
-    this.applier = new RoundApplier(executor);
+    this.applier = new RoundApplier(executor, (error) => {
+      this.hideRegion();
+      throw error;
+    });
     this.counters = executor.ctx.counters;
     const take = (order: ApplyOrder): void => {
       this.orders.push(order);
@@ -51,13 +57,36 @@ export class RoundQueue {
     try {
       this.applySlice(worker.executor.clockMs);
     } catch (error) {
+      if (error instanceof HalfAppliedError) {
+        const advice = `Replace this member. If no member can apply the round: ${ADVICE_FOR_BAD_ROUNDS}`;
+        worker.control.die(new Error(`A round cannot be applied: ${error.message}. ${advice}\n${error.stack}`));
+      }
       if (!(error instanceof BadRoundError)) throw error;
-      worker.control.die(new Error(`A committed round cannot be applied: ${error.message}`));
+      this.abandonOrder(error);
     }
     changes.eventBits = eventBits;
     worker.counters[COUNTER.changes] += counters[COUNTER.changes];
     counters[COUNTER.changes] = 0;
     worker.dispatcher.publish();
+  }
+
+  /** Runs under the latches of a round that is half applied. Reads that have passed the gate go back to it, and find no data here. */
+  private hideRegion(): void {
+    const { access } = this.worker;
+    const region = access.raft!.regions[this.orders[0].region];
+    region.isRepairing = true;
+    region.mode = MODE.loading;
+    access.renewGeneration();
+  }
+
+  /** Drops the rest of the first order. Those of other regions go on. */
+  private abandonOrder({ offset, message }: BadRoundError): void {
+    const { id } = this.orders.shift()!;
+    this.port.postMessage({ id, failed: { position: this.next, offset, message } } satisfies RegionOutcome & {
+      id: number;
+    });
+    this.next = this.attempts = 0;
+    this.worker.doorbell.ring();
   }
 
   private applySlice(nowMs: number): void {

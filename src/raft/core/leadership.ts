@@ -21,6 +21,7 @@ const MAX_SNAPSHOT_PAUSE = 16;
 
 export class Leadership {
   readonly term: number;
+  readonly electedAtMs: number;
   followers: FollowerProgress[] = [];
   /** The newest broadcast that a majority has answered, and when it was sent. */
   confirmed = 0;
@@ -31,7 +32,6 @@ export class Leadership {
   private readonly log: RaftLog;
   private readonly outbox: Message[];
   private readonly noopIndex: number;
-  private readonly electedAtMs: number;
   private number = 0;
   /** When the broadcasts behind `confirmed` were sent. */
   private readonly sentAtMs: number[] = [];
@@ -88,9 +88,23 @@ export class Leadership {
     return !hasMajority(this.log.members, (id) => (this.follower(id)?.heardAtMs ?? nowMs) > sinceMs);
   }
 
-  /** The reachable voter with the longest log, or NOBODY. */
+  /** A voter can take over if it is reachable and has its data. */
+  canTakeOver(id: NodeId, nowMs: number): boolean {
+    const follower = this.follower(id);
+    return follower?.isVoter === true && follower.failedIndex === 0 && this.isReachable(id, nowMs);
+  }
+
+  /** The highest round that a reachable member cannot apply, or 0. The next snapshot must cover it. */
+  highestFailedIndex(nowMs: number): number {
+    let highest = 0;
+    for (const { id, failedIndex, removedAtMs } of this.followers)
+      if (failedIndex > highest && removedAtMs === Infinity && this.isReachable(id, nowMs)) highest = failedIndex;
+    return highest;
+  }
+
+  /** Of the voters that can take over, the one with the longest log, or NOBODY. */
   bestSuccessor(nowMs: number): NodeId {
-    const able = this.followers.filter((follower) => follower.isVoter && this.isReachable(follower.id, nowMs));
+    const able = this.followers.filter(({ id }) => this.canTakeOver(id, nowMs));
     return able.sort((a, b) => b.match - a.match || b.heardAtMs - a.heardAtMs)[0]?.id ?? NOBODY;
   }
 
@@ -125,16 +139,17 @@ export class Leadership {
   /** Tells a voter to take over, if it has the whole log. */
   transferTo(to: NodeId): boolean {
     const follower = this.follower(to);
-    if (!follower?.isVoter || follower.match < this.log.lastIndex) return false;
+    if (!follower?.isVoter || follower.failedIndex > 0 || follower.match < this.log.lastIndex) return false;
     this.hasLease = false; // for the rest of the term: the message may arrive at any later time
     this.outbox.push({ kind: 'timeoutNow', from: this.options.id, to, term: this.term });
     return true;
   }
 
-  /** A follower that needs a snapshot now, or NOBODY. The driver sends one, and calls `snapshotEnded`. */
-  takeSnapshotReceiver(nowMs: number): NodeId {
+  /** A follower that needs the snapshot at `snapshotIndex` now, or NOBODY. The driver sends it, and calls `snapshotEnded`. */
+  takeSnapshotReceiver(snapshotIndex: number, nowMs: number): NodeId {
     for (const follower of this.followers) {
-      if (follower.next > this.log.baseIndex || nowMs < follower.snapshotAtMs) continue;
+      const repairs = follower.failedIndex > 0 && follower.failedIndex <= snapshotIndex;
+      if ((follower.next > this.log.baseIndex && !repairs) || nowMs < follower.snapshotAtMs) continue;
       if (follower.removedAtMs !== Infinity || !this.isReachable(follower.id, nowMs)) continue;
       follower.snapshotAtMs = Infinity;
       return follower.id;
@@ -164,6 +179,7 @@ export class Leadership {
     follower.heardAtMs = nowMs;
     follower.number = Math.max(follower.number, answer.number);
     follower.newestStamp = answer.stamp;
+    follower.failedIndex = answer.failedIndex ?? 0;
     if (answer.rejected > 0) follower.rejected(answer.rejected, answer.index, this.log.baseIndex);
     else follower.acknowledged(answer.index);
     follower.measureLag(this.log.lastIndex, nowMs, this.options.timing.electionMs);

@@ -21,6 +21,9 @@ import {
   type VoteRequest,
 } from './raft-types.ts';
 
+/** A node without data lets this many candidates fail for their shorter logs before it passes on its own. */
+const MIN_REJECTED_CANDIDATES = 3;
+
 export class RaftCore {
   readonly id: NodeId;
   readonly log: RaftLog;
@@ -38,6 +41,8 @@ export class RaftCore {
   mayCampaign = true;
   /** It could not serve, so it starts no election by itself. */
   isLoading = false;
+  /** The committed round that the data cannot apply, or 0. The node goes on storing and voting, and waits for a snapshot that covers it. */
+  failedIndex = 0;
   private readonly options: CoreOptions;
   private readonly granted = new Set<NodeId>();
   private electionAtMs = 0;
@@ -46,6 +51,8 @@ export class RaftCore {
   private verified = 0;
   private seenNumber = 0;
   private owesAnswer = false;
+  /** Counts the requests for votes with a shorter log than this one, since the node last followed or campaigned. */
+  private rejectedCandidates = 0;
 
   constructor(options: CoreOptions, vote: Vote, log: RaftLog, nowMs: number) {
     this.id = options.id;
@@ -76,6 +83,15 @@ export class RaftCore {
       leadership.transferTo(leadership.bestSuccessor(nowMs));
       this.stepDown(nowMs);
     } else if (leadership.hasLostMajority(nowMs)) this.stepDown(nowMs);
+    else if (this.failedIndex > 0) this.passOnLeadership(leadership, nowMs);
+    else leadership.tick(nowMs);
+  }
+
+  /** A leader without data only replicates its log, until a voter with data can take over. */
+  private passOnLeadership(leadership: Leadership, nowMs: number): void {
+    const successor = leadership.bestSuccessor(nowMs);
+    const isHopeless = successor === NOBODY && nowMs - leadership.electedAtMs > this.options.timing.electionMs;
+    if (isHopeless || leadership.transferTo(successor)) this.stepDown(nowMs);
     else leadership.tick(nowMs);
   }
 
@@ -95,7 +111,7 @@ export class RaftCore {
       case 'appended':
         return this.leadership?.onAnswer(message, nowMs);
       case 'timeoutNow':
-        if (this.isElectable()) this.campaign('candidate', true, nowMs);
+        if (this.failedIndex === 0 && this.isElectable()) this.campaign('candidate', true, nowMs);
         return;
       case 'transfer':
         if (this.leadership) this.leadership.applicant = message.from;
@@ -126,7 +142,7 @@ export class RaftCore {
   }
 
   askForTransfer(): void {
-    if (this.role !== 'follower' || this.leader === NOBODY || !this.isElectable()) return;
+    if (this.role !== 'follower' || this.leader === NOBODY || this.failedIndex > 0 || !this.isElectable()) return;
     this.outbox.push({ kind: 'transfer', from: this.id, to: this.leader, term: this.term });
   }
 
@@ -153,7 +169,12 @@ export class RaftCore {
 
   private onElectionTimeout(nowMs: number): void {
     this.leader = NOBODY;
-    if (this.isLoading) return;
+    // Without data the node cannot serve. But if its longer log keeps every node with data from winning, only it can hand that log out.
+    if (this.failedIndex > 0 ? this.rejectedCandidates < MIN_REJECTED_CANDIDATES : this.isLoading) {
+      if (this.failedIndex > 0) this.role = 'follower';
+      return;
+    }
+    this.rejectedCandidates = 0;
     this.stepDown(nowMs);
     if (this.isElectable()) this.campaign('precandidate', false, nowMs);
   }
@@ -205,6 +226,7 @@ export class RaftCore {
     if (this.backsLeader(nowMs) && !request.isTransfer) return;
     if (!isPreVote) this.observeTerm(request.term, nowMs);
     const isGranted = this.isFreeToVote(request) && this.isUpToDate(request);
+    if (!this.isUpToDate(request)) this.rejectedCandidates++;
     if (isGranted && !isPreVote) {
       this.vote = { term: this.term, votedFor: from };
       this.stepDown(nowMs);
@@ -240,6 +262,7 @@ export class RaftCore {
     this.stepDown(nowMs);
     this.leader = leader;
     this.leaderHeardAtMs = nowMs;
+    this.rejectedCandidates = 0;
   }
 
   private onAppend(append: Append, nowMs: number): void {
@@ -263,7 +286,9 @@ export class RaftCore {
 
   private answer(to: NodeId, rejected: number, index: number, nowMs: number): void {
     if (!this.canStore) return;
-    const { id: from, term, seenNumber: number } = this;
-    this.outbox.push({ kind: 'appended', from, to, term, rejected, index, number, stamp: this.freshness.stamp(nowMs) });
+    const { id: from, term, seenNumber: number, failedIndex } = this;
+    const stamp = this.freshness.stamp(nowMs);
+    const answer = { kind: 'appended', from, to, term, rejected, index, number, stamp } as const;
+    this.outbox.push(failedIndex > 0 ? { ...answer, failedIndex } : answer);
   }
 }

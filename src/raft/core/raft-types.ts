@@ -103,6 +103,8 @@ export interface AppendAnswer extends Envelope {
   readonly number: number;
   /** The sender's own clock. */
   readonly stamp: number;
+  /** The sender cannot apply the round at this index, and needs a snapshot that covers it. Absent while its data is sound. */
+  readonly failedIndex?: number;
 }
 
 /** Asks the addressee to start an election at once. */

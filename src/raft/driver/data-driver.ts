@@ -5,7 +5,8 @@
 import type { Leadership } from '../core/leadership.ts';
 import type { LogPosition } from '../core/raft-types.ts';
 import { childOfSplit } from '../region-layout.ts';
-import type { Done } from '../region-ports.ts';
+import type { ApplyFailure, Done } from '../region-ports.ts';
+import { DataRepair } from './data-repair.ts';
 import type { DriverContext } from './driver-context.ts';
 import type { LogWriter } from './log-writer.ts';
 
@@ -17,7 +18,8 @@ const MAX_UNSTORED_BATCHES = 64;
 type Order = 'load' | 'apply' | 'lead' | 'pause' | 'depose' | 'save';
 
 export class DataDriver {
-  /** Memory has the committed rounds up to here. */
+  readonly repair: DataRepair;
+  /** Memory has the committed rounds up to here. During a repair only the splits among them are carried out. */
   applied: number;
   needsLoad: boolean;
   isSaving = false;
@@ -34,6 +36,7 @@ export class DataDriver {
   constructor(region: DriverContext, writer: LogWriter, applied: number) {
     this.region = region;
     this.writer = writer;
+    this.repair = new DataRepair(region);
     this.applied = applied;
     this.needsLoad = applied === 0;
   }
@@ -90,6 +93,9 @@ export class DataDriver {
     if (this.led !== null) {
       if (!this.serves || this.wanted === 'following') this.depose();
       else if (this.isPaused !== (this.wanted === 'paused')) this.pause(!this.isPaused);
+    } else if (this.repair.failure !== null) {
+      // The leader takes no snapshot until a majority has the region of its last split, so splits must go on without data.
+      if (this.applied < log.committed) this.applyBatch();
     } else if (this.needsLoad) {
       if (!this.isSaving) this.load();
     } else if (this.applied < log.committed) this.applyBatch();
@@ -141,13 +147,16 @@ export class DataDriver {
     if (splitAt === 0) return this.split(batch[0].index);
     const last = this.applied + (splitAt < 0 ? batch.length : splitAt);
     const rounds = batch.filter((round) => round.kind === 'data' && round.index <= last);
-    const done: Done = (error) => {
-      if (error) return this.region.fail(error);
+    const done = (failure: ApplyFailure | null): void => {
+      if (failure !== null) {
+        this.needsLoad = true;
+        this.repair.begin(failure);
+      }
       this.applied = last;
       this.endOrder();
     };
     this.order = 'apply';
-    if (rounds.length > 0) data.apply(rounds, done);
+    if (rounds.length > 0 && this.repair.failure === null) data.apply(rounds, done);
     else done(null);
   }
 
@@ -155,7 +164,7 @@ export class DataDriver {
     const { store, core, nextChild } = this.region;
     if (this.isSaving || !this.writer.isFree || core.log.stored < index) return;
     if (!this.writer.attempt(() => store.fork(nextChild, index))) return;
-    this.region.splitOff(index);
+    this.region.splitOff(this.repair.failure === null ? index : 0);
     this.applied = index;
     this.region.wake();
   }

@@ -21,7 +21,8 @@ export interface DriverContext extends RegionPorts {
   wake(): void;
   publish(): void;
   report(text: string): void;
+  warn(text: string): void;
   fail(error: Error): void;
-  /** Gives shards to `nextChild`. `forkIndex`: the split that its folder and memory have reached, or 0 if it begins empty. */
+  /** Gives shards to `nextChild`. `forkIndex`: the split that its folder and memory have reached, or 0 if its data has to be loaded. */
   splitOff(forkIndex: number): void;
 }

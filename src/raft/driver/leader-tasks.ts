@@ -133,17 +133,27 @@ export class LeaderTasks {
     const goesOn = (members: Members): boolean =>
       hasMajority(withoutMember(members, id), (voter) => leadership.isReachable(voter, host.nowMs()));
     if (![rest, ...dependents!].every(goesOn)) return 'too few of the remaining voters are reachable';
+    if (id === core.id) yield () => this.leads(leadership) && !this.isNeededForRepair(leadership);
     if (id === core.id) yield this.drain(leadership);
     yield* this.changeMembers(leadership, () => rest);
     if (id === core.id) yield () => !this.leads(leadership);
+  }
+
+  /** Whether the data of this leader may be the only sound copy. Without a working disk it could not help. */
+  private isNeededForRepair(leadership: Leadership): boolean {
+    const { core, store, host } = this.region;
+    const failedIndex = leadership.highestFailedIndex(host.nowMs());
+    if (failedIndex === 0 || !core.canStore) return false;
+    return failedIndex > (store.snapshot?.head.index ?? 0) || leadership.bestSuccessor(host.nowMs()) === NOBODY;
   }
 
   private *transfer(leadership: Leadership, wanted: NodeId): Steps {
     const { core, host } = this.region;
     if (wanted === core.id) return;
     const successor = () => (wanted === NOBODY ? leadership.bestSuccessor(host.nowMs()) : wanted);
-    if (!isVoter(core.log.members, successor()) || !leadership.isReachable(successor(), host.nowMs()))
-      return 'no reachable voter can take over';
+    if (leadership.follower(wanted)?.failedIndex) return 'that node waits for a snapshot that repairs its data';
+    yield () => this.leads(leadership) && !this.isNeededForRepair(leadership);
+    if (!leadership.canTakeOver(successor(), host.nowMs())) return 'no reachable voter can take over';
     yield this.drain(leadership);
     yield () => this.leads(leadership) && leadership.transferTo(successor());
     yield () => !this.leads(leadership);
@@ -152,6 +162,7 @@ export class LeaderTasks {
   /** The data stops leading first: once the round is out, the new region can elect another leader for its shards. */
   private *proposeSplit(leadership: Leadership): Steps {
     yield this.mayReshape(leadership);
+    yield () => this.leads(leadership) && !this.isNeededForRepair(leadership);
     yield this.drain(leadership);
     this.driver.wanted = 'following';
     yield () => this.leads(leadership) && this.driver.isIdleFollower;

@@ -1,5 +1,6 @@
 import { RaftLog } from '../core/raft-log.ts';
 import type { LogPosition, Round, SnapshotHead } from '../core/raft-types.ts';
+import { childOfSplit, firstShardOf } from '../region-layout.ts';
 import type { RegionStore } from '../region-ports.ts';
 
 const READ_BYTES = 1 << 20;
@@ -23,6 +24,16 @@ export function restoreLog(store: RegionStore, visit: (round: Round) => void): R
     }
   }
   return log;
+}
+
+/** A node that has missed a split begins the new region empty. It cannot lead that region before another node has filled it. */
+export function isRegionFilled(store: RegionStore, region: number, shardCount: number): boolean {
+  if (region === 0 || store.snapshot?.head.shards.first === firstShardOf(region, shardCount)) return true;
+  let hasSplit = false;
+  restoreLog(store, (round) => {
+    hasSplit ||= round.kind === 'split' && childOfSplit(round) === region;
+  });
+  return hasSplit;
 }
 
 function continues(store: RegionStore, head: SnapshotHead): boolean {

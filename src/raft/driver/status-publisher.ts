@@ -26,6 +26,8 @@ export const NO_STATUS: Readonly<RegionStatus> = {
   leaseUntilMs: -Infinity,
   freshAtMs: -Infinity,
   disk: 'ok',
+  failure: null,
+  repairs: 0,
   followers: NO_FOLLOWERS,
 };
 
@@ -65,6 +67,8 @@ export class StatusPublisher {
     else status.freshAtMs = driver.isValid ? core.freshness.at(driver.applied) : -Infinity;
     status.followers = serving?.followers ?? NO_FOLLOWERS;
     status.disk = this.writer.disk;
+    status.failure = driver.repair.failure;
+    status.repairs = driver.repair.count;
     data.publish(status);
   }
 

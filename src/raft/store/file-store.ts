@@ -108,6 +108,10 @@ export class FileStore implements RegionStore {
     return this.log.read(first, last, maxBytes);
   }
 
+  locate(index: number): { path: string; offset: number } {
+    return this.log.locate(index);
+  }
+
   dropAfter(index: number): void {
     once(() => this.log.dropAfter(index));
   }

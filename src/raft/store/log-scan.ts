@@ -6,6 +6,7 @@
  */
 
 import { closeQuietly, type Files, OPEN, readFully } from '../../env/files.ts';
+import type { LogPosition, Round } from '../core/raft-types.ts';
 import { inSlices } from '../long-work.ts';
 import { ALIGNMENT, decodeHeader, decodeRound, HEADER_BYTES, recordBytes } from './round-record.ts';
 import { damage } from './store-disk.ts';
@@ -72,6 +73,30 @@ export function scanLog(files: Files, folder: string, salt: number, snapshotInde
     start = i + 1;
   }
   return { segments: all.slice(start), obsolete: all.slice(0, start) };
+}
+
+/**
+ * Reads the rounds that a start would apply after the snapshot at `snapshot`, each with its file and the offset of its bytes there. It changes
+ * nothing. Throws DamageError.
+ */
+export function* roundsAfter(
+  files: Files,
+  folder: string,
+  salt: number,
+  snapshot: LogPosition = { index: 0, term: 0 },
+): Generator<{ round: Round; path: string; offset: number }> {
+  for (const segment of scanLog(files, folder, salt, snapshot.index).segments) {
+    if (segment.next <= snapshot.index) continue;
+    const path = `${folder}/${segment.name}`;
+    const bytes = readRange(files, path, 0, segment.bytes);
+    for (let index = Math.max(segment.first, snapshot.index); index < segment.next; index++) {
+      const round = decodeRound(bytes, segment.offsetOf(index), index, salt);
+      if (round === null) throw damage(path, segment.offsetOf(index), 'the file has changed while it was read');
+      if (index > snapshot.index) yield { round, path, offset: segment.offsetOf(index) + HEADER_BYTES };
+      // A crash has interrupted the installation of the snapshot, so a start drops this log.
+      else if (round.term !== snapshot.term) return;
+    }
+  }
 }
 
 function findRounds(segment: Segment, bytes: Buffer, salt: number): void {

@@ -69,6 +69,12 @@ export class SegmentLog {
     return this.segments.findLast((segment) => segment.first <= index)!;
   }
 
+  /** The file that has a stored round, and the offset of the round's bytes in it. */
+  locate(index: number): { path: string; offset: number } {
+    const segment = this.segmentOf(index);
+    return { path: this.pathOf(segment), offset: segment.offsetOf(index) + HEADER_BYTES };
+  }
+
   append(rounds: readonly Round[], done: Done): void {
     const { disk } = this.parts;
     const { next } = this.last;

@@ -57,6 +57,27 @@ class StoryGroup extends SimulatedGroup {
     );
   }
 
+  /** Node 1 writes `value` to key 0, in a round that no node can apply. */
+  writeBadRound(value: number): void {
+    const index = this.region(1).core.log.lastIndex + 1;
+    this.isBadRound = (round) => round.index === index;
+    assert.equal(this.ask(1, set(0, value)), value);
+  }
+
+  untilDiscarded(...ids: NodeId[]): void {
+    this.until(`nodes ${ids} to discard their data`, () => ids.every((id) => this.region(id).status.failure !== null));
+  }
+
+  /** No snapshot of node 1 arrives until the returned function is called. */
+  holdSnapshots(): () => void {
+    const { peers } = this.region(1);
+    const { sendSnapshot } = peers;
+    peers.sendSnapshot = (_offer, _path, done) => done(new Error('held'));
+    return () => {
+      peers.sendSnapshot = sendSnapshot;
+    };
+  }
+
   successor(region = 0): NodeId {
     this.until('another leader than node 1', () => (this.leader(region)?.id ?? 1) !== 1);
     return this.leader(region)!.id;
@@ -374,6 +395,94 @@ export const STORIES = {
     group.network.heal();
     group.until('the key', () => group.ask(group.successor(1), get(3)) === 7);
     group.restart(1);
+  },
+
+  'followers that cannot apply a round go on storing, serve nothing, and are repaired'(group) {
+    const release = group.holdSnapshots();
+    const { term } = group.region(1).core;
+    group.writeBadRound(5);
+    group.untilDiscarded(2, 3);
+    group.until('the snapshot', () => group.region(1).status.snapshotIndex > 0);
+    assert.equal(group.ask(1, set(1, 6)), 6);
+    assert.equal(group.ask(2, get(0, 'stale')), 'refused');
+    assert.match(
+      group.order(1, (region, done) => region.handOver(2, done)),
+      /repairs its data/,
+    );
+    assert.match(
+      group.order(2, (region, done) => region.takeOver(done)),
+      /repairs its data/,
+    );
+    const { lastIndex } = group.region(2).store;
+    release();
+    group.until('the repair', () => group.region(2).status.failure === null);
+    assert.equal(group.region(2).store.lastIndex, lastIndex, 'acknowledged rounds were dropped');
+    group.converge();
+    assert.deepEqual([group.region(2).status.repairs, group.region(2).core.term], [1, term]);
+    for (const id of [1, 2, 3]) group.restart(id);
+    group.converge();
+    assert.equal(group.countNotes('has discarded'), 2);
+  },
+
+  'nodes without data elect the one that has a snapshot'(group) {
+    group.holdSnapshots();
+    group.writeBadRound(5);
+    group.until('the snapshot', () => group.region(1).status.snapshotIndex > 0);
+    group.node(1).crash();
+    group.restart(2);
+    const terms = () => [2, 3].map((id) => group.region(id).core.term);
+    group.until('the way out', () => group.countNotes('no leader that could repair') === 2);
+    const before = terms();
+    group.time.pass(20 * TIMING.electionMs);
+    assert.deepEqual(terms(), before, 'a node without data has campaigned');
+    group.restart(1);
+    group.converge();
+    assert.equal(group.ask(1, get(0)), 5);
+  },
+
+  'a node without data passes on a log that is longer than that of the node with data'(group) {
+    group.ask(1, set(0, 1));
+    group.converge();
+    group.holdSnapshots();
+    group.node(3).cannotApply = () => true;
+    group.network.isolate(2);
+    group.ask(1, set(0, 2));
+    group.untilDiscarded(3);
+    group.node(3).cannotApply = () => false;
+    group.node(1).crash();
+    group.network.heal();
+    assert.equal(group.ask(group.successor(), get(0)), 2);
+    group.restart(1);
+  },
+
+  'a leader repairs its followers before it hands over'(group) {
+    group.conditions.saveMs = 3 * TIMING.electionMs;
+    group.writeBadRound(5);
+    group.until('the reports', () =>
+      group
+        .region(1)
+        .followers()
+        .every(({ failedIndex }) => failedIndex > 0),
+    );
+    group.begin<void>(1, (done) => group.node(1).regions.retire(done))();
+    group.node(1).crash();
+    assert.equal(group.ask(group.successor(), get(0)), 5);
+    group.restart(1);
+  },
+
+  'a split just after a bad round does not hold up the repair'(group) {
+    // The followers are slow, so the leader splits before it hears of their failure.
+    for (const id of [2, 3]) {
+      const { data } = group.region(id);
+      const apply = data.apply.bind(data);
+      data.apply = (...args) => group.node(id).after(TIMING.electionMs, () => apply(...args));
+    }
+    group.writeBadRound(5);
+    group.wantedRegions = 2;
+    group.until('the split', () => group.region(1, 1) !== undefined);
+    assert.equal(group.countNotes('has discarded'), 0);
+    group.converge();
+    assert.equal(group.ask(group.leader()!.id, get(0)), 5);
   },
 } satisfies Record<string, (group: StoryGroup) => void>;
 

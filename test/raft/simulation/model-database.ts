@@ -1,6 +1,6 @@
 /** A database in maps that executes first and holds its replies, as the server does. It also checks that the driver keeps its side of the contract. */
 import type { Round, ShardRange } from '../../../src/raft/core/raft-types.ts';
-import type { Done, RegionData, RegionStatus } from '../../../src/raft/region-ports.ts';
+import type { ApplyFailure, Done, RegionData, RegionStatus } from '../../../src/raft/region-ports.ts';
 import { errorOf } from '../../../src/raft/store/store-disk.ts';
 import { ModelDisk } from './model-disk.ts';
 import type { SimulatedProcess } from './simulated-process.ts';
@@ -110,18 +110,28 @@ class ModelRegion implements RegionData {
   }
 
   load(path: string | null, done: Done): void {
-    for (const key of this.values.keys()) if (this.owns(key)) this.values.delete(key);
+    this.removeKeys();
     this.order(false, () => {
       if (path !== null) this.eachPair(this.process.disk.readFile(path), (key, value) => this.values.set(key, value));
       done(null);
     });
   }
 
-  apply(rounds: readonly Round[], done: Done): void {
+  apply(rounds: readonly Round[], done: (failure: ApplyFailure | null) => void): void {
     this.order(false, () => {
-      for (const { bytes } of rounds) this.eachPair(bytes as Buffer, (key, value) => this.put(key, value));
-      done(null);
+      const { applied, failure } = this.process.splitAtFailure(rounds);
+      for (const { bytes } of applied) this.eachPair(bytes as Buffer, (key, value) => this.put(key, value));
+      if (failure !== null) {
+        this.removeKeys();
+        // The driver's next turn may come late.
+        this.status = { ...this.status!, applied: 0, freshAtMs: -Infinity };
+      }
+      done(failure);
     });
+  }
+
+  private removeKeys(): void {
+    for (const key of this.values.keys()) if (this.owns(key)) this.values.delete(key);
   }
 
   lead(done: () => void): void {

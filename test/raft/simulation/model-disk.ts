@@ -90,6 +90,11 @@ class ModelStore implements RegionStore {
     return this.rounds.slice(first - this.firstIndex, end - this.firstIndex);
   }
 
+  locate(index: number): { path: string; offset: number } {
+    this.require(this.firstIndex <= index && index <= this.lastIndex, 'a place outside of the log');
+    return { path: 'log', offset: index };
+  }
+
   dropAfter(index: number): void {
     this.beginChange(false);
     this.rounds.length = index + 1 - this.firstIndex;

@@ -8,7 +8,7 @@ import { RdbOutput } from '../../../src/persistence/rdb-output.ts';
 import { SnapshotWriter } from '../../../src/persistence/snapshot-writer.ts';
 import type { Round, ShardRange } from '../../../src/raft/core/raft-types.ts';
 import { MODE, type RegionWords, STATUS, TICKET } from '../../../src/raft/raft-memory.ts';
-import type { Done, RegionData, RegionStatus } from '../../../src/raft/region-ports.ts';
+import type { ApplyFailure, Done, RegionData, RegionStatus } from '../../../src/raft/region-ports.ts';
 import { RoundCutter } from '../../../src/raft/round-cutter.ts';
 import { errorOf } from '../../../src/raft/store/store-disk.ts';
 import { MemoryFiles } from '../../unit/journal/memory-files.ts';
@@ -45,10 +45,16 @@ export class RealRegion implements RegionData {
     });
   }
 
-  apply(rounds: readonly Round[], done: Done): void {
+  apply(rounds: readonly Round[], done: (failure: ApplyFailure | null) => void): void {
     this.later(() => {
-      const isApplied = rounds.every(({ bytes }) => this.data.apply(Buffer.from(bytes), this.shards));
-      done(isApplied ? null : new Error('a latch is taken'));
+      const { applied, failure } = this.process.splitAtFailure(rounds);
+      if (!applied.every(({ bytes }) => this.data.apply(Buffer.from(bytes), this.shards)))
+        return this.process.violation(new Error('a latch is taken'));
+      if (failure !== null) {
+        this.setMode(MODE.loading);
+        this.removeKeys();
+      }
+      done(failure);
     });
   }
 

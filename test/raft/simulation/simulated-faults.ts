@@ -59,6 +59,12 @@ const FAULTS: Record<string, Fault> = {
         time.after(time.between(0, 6 * conditions.latencyMs), () => network.isolate(leader.core.id, ms));
     });
   },
+  // A node that restarts can apply the round, and one node at a time fails, so that the data is never lost for good.
+  'round that cannot be applied'(group, node, ms) {
+    const untilMs = group.time.nowMs + ms;
+    node.cannotApply = () =>
+      group.time.nowMs < untilMs && group.time.chance(0.3) && !group.nodes.some(hasDiscardedData);
+  },
   snapshot({ time, network }, node, ms) {
     if (time.chance(0.5)) network.isolate(node.id, ms);
     node.after(time.between(0, 80), () => time.pick(node.regions.all).saveSnapshot(() => {}));
@@ -72,6 +78,10 @@ const MEMBER_CHANGES: Record<string, Fault> = {
   removal: (group, { id }) =>
     group.atLeader(0, (leader) => leader.removeMember(id, leader.reportFailure(`remove ${id}`))),
 };
+
+function hasDiscardedData({ isUp, regions }: SimulatedProcess): boolean {
+  return isUp && regions.all.some(({ core }) => core.failedIndex > 0);
+}
 
 function hasFailed(node: SimulatedProcess): boolean {
   return !node.isUp || node.regions.all.some((region) => region.status.disk === 'failed');
@@ -99,6 +109,9 @@ export function endFaults(group: SimulatedGroup): void {
   Object.assign(group.conditions, { lost: 0, late: 0, stalled: 0 });
   group.time.pass(10);
   group.network.heal();
-  for (const node of group.nodes) if (hasFailed(node)) group.restart(node.id);
+  // After a removal or a missed split, a bare majority may have no other copy than that of the node which has discarded it.
+  const { changesMembers, regions } = group.conditions;
+  const mayBeStuck = (node: SimulatedProcess): boolean => (changesMembers || regions > 1) && hasDiscardedData(node);
+  for (const node of group.nodes) if (hasFailed(node) || mayBeStuck(node)) group.restart(node.id);
   group.note('the faults are over');
 }

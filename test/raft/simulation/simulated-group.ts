@@ -1,6 +1,6 @@
 /** A group of nodes in one thread, on virtual time. */
 import { isVoter } from '../../../src/raft/core/members.ts';
-import type { NodeAddress, NodeId } from '../../../src/raft/core/raft-types.ts';
+import type { NodeAddress, NodeId, Round } from '../../../src/raft/core/raft-types.ts';
 import { foundGroup } from '../../../src/raft/found-group.ts';
 import type { Region } from '../../../src/raft/region.ts';
 import type { Conditions } from './conditions.ts';
@@ -26,6 +26,8 @@ export class SimulatedGroup {
   readonly nodes: SimulatedProcess[] = [];
   readonly notes: { atMs: number; text: string }[] = [];
   wantedRegions = 1;
+  /** Says which rounds no node can apply, also after a restart. */
+  isBadRound: (round: Round) => boolean = () => false;
 
   constructor(time: VirtualTime, conditions: Conditions, parts: NodeParts) {
     this.time = time;

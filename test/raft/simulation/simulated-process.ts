@@ -1,6 +1,7 @@
 /** One life of a node: the product's `Regions` on a clock of its own, from the start to the crash. */
-import type { NodeId, ShardRange } from '../../../src/raft/core/raft-types.ts';
-import type { RegionHost, RegionLimits, RegionPorts } from '../../../src/raft/region-ports.ts';
+import { BadRecordError } from '../../../src/persistence/damage.ts';
+import type { NodeId, Round, ShardRange } from '../../../src/raft/core/raft-types.ts';
+import type { ApplyFailure, RegionHost, RegionLimits, RegionPorts } from '../../../src/raft/region-ports.ts';
 import { Regions } from '../../../src/raft/regions.ts';
 import type { SimulatedGroup } from './simulated-group.ts';
 import { type Database, type Disk, SHARDS, TIMING } from './simulation-parts.ts';
@@ -24,6 +25,8 @@ export class SimulatedProcess implements RegionHost {
   pausedUntilMs = 0;
   /** It crashes in the middle of its work, after this many more steps of the disk. */
   stepsToCrash = Infinity;
+  /** Says which rounds its data cannot apply. */
+  cannotApply: (round: Round) => boolean = (round) => this.group.isBadRound(round);
   private clockRate: number;
   private clockOriginMs: number;
   private readonly deferred: (() => void)[] = [];
@@ -58,6 +61,14 @@ export class SimulatedProcess implements RegionHost {
     this.log('crashes');
     this.remains = this.disk.afterCrash(this);
     this.regions.stop();
+  }
+
+  /** Returns the rounds that its data applies before one fails, and that failure. */
+  splitAtFailure(rounds: readonly Round[]): { applied: readonly Round[]; failure: ApplyFailure | null } {
+    const position = rounds.findIndex(this.cannotApply);
+    if (position < 0) return { applied: rounds, failure: null };
+    const failure = { index: rounds[position].index, offset: 0, message: 'a bad record' };
+    return { applied: rounds.slice(0, position), failure };
   }
 
   diskStep(): void {
@@ -116,9 +127,14 @@ export class SimulatedProcess implements RegionHost {
     if (this.isUp) this.group.note(`node ${this.id}: ${text}`);
   }
 
-  /** A node may exit only because its disk has failed. */
+  warn(text: string): void {
+    this.log(text);
+  }
+
+  /** A node may exit only because its disk has failed, or as the only voter at a round that it cannot apply. */
   fatal(error: NodeJS.ErrnoException): void {
     if (this.disk.state !== 'ok' && /ENOSPC|EIO/.test(error.message)) this.crash();
+    else if (error instanceof BadRecordError) this.crash();
     else this.violation(error);
   }
 

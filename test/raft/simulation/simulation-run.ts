@@ -19,6 +19,7 @@ export class Coverage {
   snapshots = 0;
   installs = 0;
   splits = 0;
+  repairs = 0;
 }
 
 /** Throws at a violation. `trace` gets the story of the run in any case. */
@@ -49,6 +50,7 @@ export function runSeed(seed: number, parts: NodeParts, coverage: Coverage, trac
   coverage.rebuilds += group.countNotes('loaded again');
   coverage.snapshots += group.countNotes('saved a snapshot');
   coverage.installs += group.countNotes('installed');
+  coverage.repairs += group.countNotes('the data is repaired');
   coverage.splits += group.countNotes('gave the shards');
 }
 

@@ -33,7 +33,9 @@ export class DataRig {
     this.raft = this.worker.access.raft!;
     this.client = this.worker.connect();
     this.cutter = new RoundCutter(memory, { first: 0, end: shards });
-    this.applier = new RoundApplier(this.replayExecutor());
+    this.applier = new RoundApplier(this.replayExecutor(), (error) => {
+      throw error;
+    });
     Object.assign(this.worker.server, { journals: this.journals, databases: this.rig.shared.databases });
     this.worker.executor.ctx.keyChanges.isOn = true;
     this.setMode(mode);

@@ -86,7 +86,7 @@ describe('a round', () => {
     leader.send('DEL', A);
     leader.cut();
     leader.send('INCR', A);
-    expect(() => follower.apply(leader.cut())).toThrow('incr in shard 0: ERR value is not an integer');
+    expect(() => follower.apply(leader.cut())).toThrow(`INCR "${A}" in database 0: ERR value is not an integer`);
   });
 
   test("brings the leader's time, within a bound", () => {

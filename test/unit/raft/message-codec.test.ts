@@ -31,6 +31,12 @@ test('messages have the bytes of version 1, and come back from them', () => {
   `);
 });
 
+test('an answer names a round that cannot be applied in eight further bytes', () => {
+  const answer: Message = { ...ENVELOPE, kind: 'appended', rejected: 4, index: 5, number: 6, stamp: 7, failedIndex: 2 };
+  expect(decodeMessage(encode(answer))).toEqual(answer);
+  expect(encode(answer).subarray(0, -8)).toEqual(encode(SAMPLES[3]));
+});
+
 test('changed or missing bytes give a well-formed message, or BadMessageError', () => {
   const property = fc.property(
     fc.constantFrom(...SAMPLES),

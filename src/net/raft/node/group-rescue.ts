@@ -4,8 +4,8 @@ import type { SettingsStore } from '../../../admin/settings-store.ts';
 import { systemFiles } from '../../../env/files.ts';
 import { encodeMembers } from '../../../raft/core/members.ts';
 import { NOBODY } from '../../../raft/core/raft-types.ts';
-import { restoreLog } from '../../../raft/driver/restore-log.ts';
-import { childOfSplit, firstShardOf } from '../../../raft/region-layout.ts';
+import { isRegionFilled, restoreLog } from '../../../raft/driver/restore-log.ts';
+import { childOfSplit } from '../../../raft/region-layout.ts';
 import type { RegionStore } from '../../../raft/region-ports.ts';
 import { type NodeIdentity, newGroupKeys, writeIdentity } from '../../../raft/store/node-identity.ts';
 import { RaftStartError } from './group-join.ts';
@@ -46,12 +46,10 @@ function readLog(store: RegionStore): { lastIndex: number; lastTerm: number; spl
   return { lastIndex, lastTerm, splits };
 }
 
-/** A node that has missed a split begins the new region empty. It cannot lead that region before another node has filled it. */
 function checkRegions(stores: NodeStores, shardCount: number): void {
   for (const region of stores.regionNumbers().slice(1)) {
     const store = stores.open(region);
-    const hasOwnSnapshot = store.snapshot?.head.shards.first === firstShardOf(region, shardCount);
-    const isFilled = hasOwnSnapshot || readLog(store).splits.has(region);
+    const isFilled = isRegionFilled(store, region, shardCount);
     store.close();
     if (!isFilled)
       throw new RaftStartError(`This member lacks the keys of region ${region}. Use raft-rescue on another one.`);
