@@ -25,11 +25,17 @@ function argumentCount(list: readonly CommandDocArgument[] = []): number {
   return list.reduce((sum, argument) => sum + 1 + argumentCount(argument.arguments), 0);
 }
 
-/** A command with more arguments has more forms, so it is drawn more often. Commands without keys, which flush, stay rare. */
-const WEIGHTED_WRITES = WRITE_COMMANDS.flatMap((command) => {
-  const weight = command.spec.keys.length === 0 ? 1 : 3 + Math.min(argumentCount(command.spec.arguments), 12);
-  return Array.from({ length: weight }, () => command);
-});
+/**
+ * A command with more arguments has more forms, so it is drawn more often. So is one that moves data between keys or databases, because
+ * each side has its own shard and rules. Commands without keys, which flush, stay rare.
+ */
+function weightOf({ spec }: Command): number {
+  if (spec.keys.length === 0) return 1;
+  const forms = 3 + Math.min(argumentCount(spec.arguments), 12);
+  return forms * (spec.keys.length > 1 ? 2 : 1) * (spec.otherDatabase === undefined ? 1 : 4);
+}
+
+const WEIGHTED_WRITES = WRITE_COMMANDS.flatMap((command) => Array.from({ length: weightOf(command) }, () => command));
 
 /** What all arguments of one command line share. */
 interface LineContext {

@@ -5,7 +5,6 @@
 import { inspect } from 'node:util';
 import type { Reply } from '../server/reply-reader.ts';
 import type { RespClient } from '../server/resp-client.ts';
-import { DATABASES } from './argument-values.ts';
 
 /** A key, a field of a hash, or the function libraries (database -1). */
 export interface DataItem {
@@ -38,9 +37,9 @@ function withoutLocalFields(reply: Reply): unknown {
 }
 
 /** `client` must speak RESP3. */
-export async function readData(client: RespClient): Promise<DataItems> {
+export async function readData(client: RespClient, databases: number): Promise<DataItems> {
   const items: DataItems = new Map();
-  for (let db = 0; db < DATABASES; db++) {
+  for (let db = 0; db < databases; db++) {
     const [, keys] = await Promise.all([client.must('SELECT', db), client.must('KEYS', '*')]);
     await Promise.all((keys as string[]).map((key) => readKey(client, db, key, items)));
   }
@@ -51,26 +50,30 @@ export async function readData(client: RespClient): Promise<DataItems> {
 
 /** The expiry time is read last, so what has expired between two of the reads is left out. */
 async function readKey(client: RespClient, db: number, key: string, items: DataItems): Promise<void> {
-  const type = await client.must('TYPE', key);
-  const [digest, details, expiry] = await Promise.all([
-    client.must('DEBUG', 'DIGEST-VALUE', key),
-    type === 'hash'
-      ? readFields(client, key)
-      : type === 'stream'
-        ? client.call('XINFO', 'STREAM', key, 'FULL', 'COUNT', 0)
-        : null,
-  ]).then(async (replies) => [...replies, await client.must('PEXPIRETIME', key)]);
+  const type = String(await client.must('TYPE', key));
+  const value = await readValue(client, type, key);
+  const expiry = await client.must('PEXPIRETIME', key);
   if (expiry === ABSENT) return;
   const name = `${show(key)} in database ${db}`;
   const expiresAt = expiryOf(expiry);
   if (type !== 'hash') {
-    items.set(name, { db, key, digest: show([type, digest, expiry, withoutLocalFields(details)]), expiresAt });
+    items.set(name, { db, key, digest: show([type, expiry, value]), expiresAt });
     return;
   }
-  for (const [field, value, fieldExpiry] of details as Reply[][]) {
-    const item = { db, key, digest: show([value, expiry, fieldExpiry]) };
+  for (const [field, text, fieldExpiry] of value as Reply[][]) {
+    const item = { db, key, digest: show([text, expiry, fieldExpiry]) };
     items.set(`field ${show(field)} of ${name}`, { ...item, expiresAt: Math.min(expiresAt, expiryOf(fieldExpiry)) });
   }
+}
+
+async function readValue(client: RespClient, type: string, key: string): Promise<unknown> {
+  if (type === 'hash') return readFields(client, key);
+  // As in Redis, the compact encoding stores the score -0 as 0. As text, both are 0.
+  if (type === 'zset') return String(await client.must('ZRANGE', key, 0, -1, 'WITHSCORES'));
+  const digest = client.must('DEBUG', 'DIGEST-VALUE', key);
+  if (type !== 'stream') return digest;
+  // An error means that the key has expired meanwhile.
+  return Promise.all([digest, client.call('XINFO', 'STREAM', key, 'FULL', 'COUNT', 0).then(withoutLocalFields)]);
 }
 
 /** The name, value and expiry time of each field. */

@@ -11,7 +11,6 @@ import type { RespClient } from '../server/resp-client.ts';
 import { SKEIN } from '../server/server-command.ts';
 import type { ServerProcess } from '../server/server-process.ts';
 import { PATIENCE_MS, waitUntil, within } from '../server/wait-until.ts';
-import { DATABASES } from './argument-values.ts';
 import { CommandGenerator } from './command-generator.ts';
 import { type DataItems, differencesOf, readData } from './data-digests.ts';
 import { ORACLES, type Oracle, type OracleName, type Program } from './oracles.ts';
@@ -72,6 +71,7 @@ class FuzzRun {
     await oracle.start();
     this.transcript.push(['#', JSON.stringify(oracle.settings)]);
     const first = await this.connect(oracle.primary);
+    await this.configure(first, END_OF_ROUND);
     const payloads = await collectPayloads((words) => first.must(...words));
     const rounds = new RoundSteps(choice, new CommandGenerator(choice, payloads));
     for (this.round = 1; this.round <= this.options.rounds; this.round++) {
@@ -120,7 +120,7 @@ class FuzzRun {
     const bug = (await Promise.all(replies)).find((reply) => reply.includes('internal error'));
     if (bug !== undefined) throw new Error(`a command answered ${bug.toString('latin1', 0, 500)}`);
     await this.configure(client, END_OF_ROUND);
-    await client.must('SELECT', DATABASES - 1);
+    await client.must('SELECT', this.oracle.databases - 1);
     await client.must('SET', ROUND_MARKER, this.round);
   }
 
@@ -140,11 +140,11 @@ class FuzzRun {
 
   private async compare(): Promise<void> {
     const { oracle } = this;
-    const all = await readData(await this.connect(oracle.primary));
-    const expected = oracle.copiesAllKeys ? all : journalledItems(all, oracle.settings['durability-rule']);
+    const all = await readData(await this.connect(oracle.primary), oracle.databases);
     await this.checkHealth();
-    for (const copy of await oracle.copies()) {
-      const differences = differencesOf(expected, await readData(await this.caughtUp(copy)));
+    for await (const { server, durabilityRule } of oracle.copies()) {
+      const found = await readData(await this.caughtUp(server), oracle.databases);
+      const differences = differencesOf(journalledItems(all, durabilityRule), found);
       if (differences.length === 0) continue;
       const texts = differences.slice(0, 5).map(({ text }) => text);
       const error = new DataDiffers(`the data differs:\n${texts.join('\n')}`);
@@ -158,9 +158,9 @@ class FuzzRun {
   private async caughtUp(copy: ServerProcess): Promise<RespClient> {
     const client = await this.connect(copy);
     if (this.options.oracle === 'raft') await client.must('CLIENT', 'CONSISTENCY', 'STALE', 3_600_000);
-    await client.must('SELECT', DATABASES - 1);
+    await client.must('SELECT', this.oracle.databases - 1);
     const primary = await this.connect(this.oracle.primary);
-    await primary.must('SELECT', DATABASES - 1);
+    await primary.must('SELECT', this.oracle.databases - 1);
     // DEBUG is never passed on to a leader.
     const marker = async (at: RespClient) => String(await at.call('DEBUG', 'DIGEST-VALUE', ROUND_MARKER));
     const wanted = await marker(primary);

@@ -1,18 +1,27 @@
 /** The three readers of records that the fuzzer compares with the server that ran the commands: a restart, a replica and Raft followers. */
 import type { SeededChoice } from '../differential/seeded-choice.ts';
 import { ask, RaftGroup } from '../raft/raft-group.ts';
+import { freePort } from '../server/free-port.ts';
 import { ReplyError } from '../server/reply-reader.ts';
 import { ServerGroup, type ServerProcess, type StartOptions } from '../server/server-process.ts';
 import { waitUntil } from '../server/wait-until.ts';
+import { DATABASES } from './argument-values.ts';
 import { asOptions, drawDurabilityRule, drawSettings, type Settings, startSettings } from './random-settings.ts';
 import type { Words } from './sample-keys.ts';
 
 /** How to start Skein: as it is, or with planted faults. */
 export type Program = Pick<StartOptions, 'command' | 'nodeOptions' | 'env'>;
 
+/** A server that must have the data of the primary, once it has caught up. */
+export interface Copy {
+  readonly server: ServerProcess;
+  /** It must not have the keys that this setting gives the policy `none`. */
+  readonly durabilityRule: string;
+}
+
 export abstract class Oracle {
-  /** The copies also get the keys whose durability rule is `none`. */
-  abstract readonly copiesAllKeys: boolean;
+  /** The number of databases that clients can use. */
+  databases = DATABASES;
   /** The settings of the primary that last longer than a round. */
   readonly settings: Settings;
   /** The server that takes the commands. */
@@ -34,11 +43,12 @@ export abstract class Oracle {
   abstract start(): Promise<void>;
   /** Commands for the primary that go between those of a round. */
   abstract events(): Words[];
-  /** Returns the servers that must have the data of the primary, once they have caught up. */
-  abstract copies(): Promise<ServerProcess[]>;
-  /** Runs after a comparison. */
-  abstract prepareNextRound(): Promise<void>;
+  /** Each copy is compared before the next one is asked for. */
+  abstract copies(): AsyncIterable<Copy>;
   abstract stop(): Promise<void>;
+
+  /** Runs after a comparison. */
+  async prepareNextRound(): Promise<void> {}
 
   protected changeDurabilityRule(): Words {
     this.settings['durability-rule'] = drawDurabilityRule(this.choice);
@@ -52,6 +62,12 @@ async function must(server: ServerProcess, ...words: (string | number)[]): Promi
   return String(reply);
 }
 
+async function reloadJournals(server: ServerProcess): Promise<void> {
+  const isIdle = async () => !/aof_rewrite_(in_progress|scheduled):1/.test(await must(server, 'INFO', 'persistence'));
+  await waitUntil('the end of the rewrite', isIdle);
+  await must(server, 'DEBUG', 'LOADAOF');
+}
+
 const JOURNAL_MODES = {
   appendonly: ['yes'],
   appendfsync: ['no', 'everysec', 'always'],
@@ -59,9 +75,8 @@ const JOURNAL_MODES = {
   'feed-backlog-size': ['0', '1mb'],
 };
 
-/** The copy is the server itself after it has loaded its journals again. */
+/** The copy is the server itself after it has loaded its journals again. In some runs it is the only node of a cluster. */
 class RestartOracle extends Oracle {
-  readonly copiesAllKeys = false;
   private readonly servers = new ServerGroup();
 
   get processes(): ServerProcess[] {
@@ -70,7 +85,18 @@ class RestartOracle extends Oracle {
 
   async start(): Promise<void> {
     Object.assign(this.settings, drawSettings(this.choice, JOURNAL_MODES));
+    const isCluster = this.choice.chance(0.15);
+    if (isCluster) Object.assign(this.settings, { 'cluster-enabled': 'yes', 'cluster-port': String(await freePort()) });
     this.primary = await this.servers.start({ ...this.program, skeinOptions: asOptions(this.settings) });
+    if (!isCluster) return;
+    this.databases = 1;
+    await must(this.primary, 'CLUSTER', 'ADDSLOTSRANGE', 0, 16383);
+    await this.untilServing();
+  }
+
+  private async untilServing(): Promise<void> {
+    if (this.settings['cluster-enabled'] === undefined) return;
+    await waitUntil('the slots', async () => (await must(this.primary, 'CLUSTER', 'INFO')).includes('state:ok'));
   }
 
   events(): Words[] {
@@ -82,21 +108,19 @@ class RestartOracle extends Oracle {
   }
 
   /** DEBUG LOADAOF replays the same files as a start in a fraction of its time, so most rounds use it. */
-  async copies(): Promise<ServerProcess[]> {
+  async *copies(): AsyncIterable<Copy> {
     const { choice } = this;
     if (choice.chance(0.1)) await must(this.primary, 'BGREWRITEAOF').catch(unlessRewriting);
     if (choice.chance(0.08)) await this.restart();
     else {
-      const isIdle = async () => !/aof_rewrite_(in_progress|scheduled):1/.test(await must(this.primary, 'INFO'));
-      await waitUntil('the end of the rewrite', isIdle);
       this.note('DEBUG LOADAOF');
-      await must(this.primary, 'DEBUG', 'LOADAOF');
+      await reloadJournals(this.primary);
     }
-    return [this.primary];
+    yield { server: this.primary, durabilityRule: this.settings['durability-rule'] };
   }
 
   /** An operator may also change the rules in the configuration file. */
-  async prepareNextRound(): Promise<void> {
+  override async prepareNextRound(): Promise<void> {
     if (!this.choice.chance(0.03)) return;
     this.changeDurabilityRule();
     await this.restart();
@@ -108,6 +132,7 @@ class RestartOracle extends Oracle {
     this.primary.signal(signal);
     await this.primary.exit();
     this.primary = this.servers.add(await this.primary.restart({ skeinOptions: asOptions(this.settings) }));
+    await this.untilServing();
   }
 
   stop(): Promise<void> {
@@ -119,11 +144,11 @@ function unlessRewriting(error: Error): void {
   if (!error.message.includes('already in progress')) throw error;
 }
 
-/** The replica has its own number of shards and its own rules. */
+/** The replica has its own number of shards and its own rules, and its own journals are a further copy. */
 class ReplicaOracle extends Oracle {
-  readonly copiesAllKeys = true;
   private readonly servers = new ServerGroup();
   private replica!: ServerProcess;
+  private replicaSettings!: Settings;
   private fullSyncs = 0;
 
   get processes(): ServerProcess[] {
@@ -134,7 +159,8 @@ class ReplicaOracle extends Oracle {
     const { choice, program } = this;
     const modes = { ...JOURNAL_MODES, appendonly: ['yes', 'no'] };
     Object.assign(this.settings, drawSettings(choice, modes));
-    const own = { ...startSettings(choice), ...drawSettings(choice, modes) };
+    const own = { ...startSettings(choice), ...drawSettings(choice, JOURNAL_MODES) };
+    this.replicaSettings = own;
     this.note(`the replica has ${JSON.stringify(own)}`);
     [this.primary, this.replica] = await Promise.all(
       [this.settings, own].map((settings) => this.servers.start({ ...program, skeinOptions: asOptions(settings) })),
@@ -153,16 +179,17 @@ class ReplicaOracle extends Oracle {
     return this.choice.chance(0.1) ? [this.changeDurabilityRule()] : [];
   }
 
-  async copies(): Promise<ServerProcess[]> {
+  async *copies(): AsyncIterable<Copy> {
     const count = Number(/sync_full:(\d+)/.exec(await must(this.primary, 'INFO', 'stats'))![1]);
     if (count > this.fullSyncs) throw new Error('an unplanned full synchronization may have hidden a difference');
-    return [this.replica];
-  }
-
-  async prepareNextRound(): Promise<void> {
-    if (!this.choice.chance(0.1)) return;
-    await must(this.replica, 'REPLICAOF', 'NO', 'ONE');
-    await must(this.replica, 'DEBUG', 'CHANGE-REPL-ID');
+    const { replica } = this;
+    yield { server: replica, durabilityRule: '' };
+    if (!this.choice.chance(0.15)) return;
+    this.note('the replica becomes a master and loads its own journals');
+    await must(replica, 'REPLICAOF', 'NO', 'ONE');
+    await reloadJournals(replica);
+    yield { server: replica, durabilityRule: this.replicaSettings['durability-rule'] };
+    await must(replica, 'DEBUG', 'CHANGE-REPL-ID');
     await this.attach();
   }
 
@@ -173,7 +200,6 @@ class ReplicaOracle extends Oracle {
 
 /** The copies are the followers of a group of three. The leader changes, and members restart from their snapshots and logs. */
 class RaftOracle extends Oracle {
-  readonly copiesAllKeys = false;
   private readonly group = new RaftGroup();
 
   get processes(): ServerProcess[] {
@@ -195,11 +221,12 @@ class RaftOracle extends Oracle {
     return this.choice.chance(0.1) ? [['BGREWRITEAOF']] : [];
   }
 
-  async copies(): Promise<ServerProcess[]> {
-    return this.group.others(this.primary);
+  async *copies(): AsyncIterable<Copy> {
+    for (const server of this.group.others(this.primary))
+      yield { server, durabilityRule: this.settings['durability-rule'] };
   }
 
-  async prepareNextRound(): Promise<void> {
+  override async prepareNextRound(): Promise<void> {
     const { choice, group } = this;
     const follower = choice.one(group.others(this.primary));
     if (choice.chance(0.08)) {

@@ -23,6 +23,9 @@ const AT_START: Alternatives = {
   shards: ['1', '2', '4'],
   workers: ['1', '2'],
   'durability-rule': DURABILITY_RULES,
+  // Rounds replace these limits, so they only meet the readers of records, which must ignore them.
+  maxmemory: ['0', '1'],
+  'memory-rule': ['', '* 1 noeviction'],
 };
 
 /** Only the server that takes the commands gets these: a record must not depend on the settings of its reader. */
@@ -39,6 +42,7 @@ const PER_ROUND: Alternatives = {
   'zset-max-listpack-entries': ['128', '1'],
   'list-max-listpack-size': ['-2', '2'],
   'stream-node-max-entries': ['100', '2'],
+  'stream-node-max-bytes': ['4096', '40'],
 };
 
 /** These end a round: otherwise eviction, and the histories of keys that expire, would change the data while it is compared. */

@@ -10,7 +10,7 @@ export interface Step {
 }
 
 const STEPS_PER_ROUND = 80;
-const SAMPLES_PER_DATABASE = 6;
+const SAMPLES_PER_DATABASE = 8;
 /** ARGV has each command behind the number of its words. A script that fails halfway keeps its earlier writes. */
 const RUN_COMMANDS = `local at = 1
 while at <= #ARGV do
