@@ -352,6 +352,16 @@ export class SortedSets implements ValueKind {
     this.to = rank;
   }
 
+  /** Do the scores differ? Then `lexRange` depends on the encoding and on the shape of the tree, which a copy does not share. Moves the cursor. */
+  hasMixedScores(root: number, encoding: number): boolean {
+    this.seekRank(root, encoding, 0);
+    this.loadElement();
+    const lowest = this.score;
+    this.seekRank(root, encoding, this.count(root, encoding) - 1);
+    this.loadElement();
+    return this.score !== lowest;
+  }
+
   // ---- cursor
 
   /** Moves the cursor to the element at `rank`; false: there is none. */

@@ -17,9 +17,12 @@ let client: RespClient;
 beforeAll(async () => {
   const options = { appendonly: 'yes', 'enable-debug-command': 'yes', workers: 1, shards: 2 };
   server = await servers.start({ command: SKEIN, skeinOptions: options });
-  client = await server.connect();
 });
-beforeEach(() => run('CONFIG SET durability-rule ', 'FLUSHALL', 'SELECT 0'));
+beforeEach(async () => {
+  client = await server.connect();
+  await setRule('');
+  await run('FLUSHALL');
+});
 afterAll(() => servers.removeAll());
 
 /** Runs commands that must succeed, and returns the last reply. A string is split at its blanks. */
@@ -78,6 +81,17 @@ test('a journal that is turned on has the function libraries', async () => {
   client = await server.connect();
   expect(await run('FCALL one 0')).toBe(1);
 });
+
+test.each(['ZREMRANGEBYLEX {a} (a [b', 'ZRANGESTORE {a} {a} (a [b BYLEX'])(
+  '%s with different scores, replayed in another encoding',
+  async (command) => {
+    await run('CONFIG SET zset-max-listpack-entries 0', 'ZADD {a} 0 a 0 b 13 2 inf 1', command);
+    const members = await run('ZRANGE {a} 0 -1');
+    await run('CONFIG SET zset-max-listpack-entries 128');
+    await replay();
+    expect(await run('ZRANGE {a} 0 -1')).toEqual(members);
+  },
+);
 
 test('the latest expiry time of a Redis snapshot can be recorded and saved', async () => {
   const skeinOptions = { rdbchecksum: 'no', 'enable-debug-command': 'yes', workers: 1, shards: 2 };

@@ -161,11 +161,13 @@ export function zrangestore(ctx: CommandContext, args: Args, reply: ReplyWriter)
   if (!typedRead(ctx, 2, TYPE_SORTED_SET, reply)) return;
   const { ks, entry } = ctx;
   collector.clear();
+  let dependsOnEncoding = false;
   if (entry !== 0) {
     const sets = ks.values.sortedSets;
     const root = ks.structure(entry);
     const encoding = ks.encodingOf(entry);
     request.resolve(sets, root, encoding);
+    dependsOnEncoding = request.by === BY.lex && sets.hasMixedScores(root, encoding);
     if (request.from < request.to) sets.seekRank(root, encoding, request.from);
     for (let left = request.to - request.from; left > 0; left--) {
       sets.loadElement();
@@ -175,4 +177,6 @@ export function zrangestore(ctx: CommandContext, args: Args, reply: ReplyWriter)
   }
   collector.inGivenOrder();
   storeCollected(ctx, args, 1, collector, SORTED_SET_EVENT.zrangestore, reply);
+  // Across shards the value is recorded already.
+  if (dependsOnEncoding && ctx.dirty > 0 && ctx.heldCount === 1) ctx.effectValue(1);
 }

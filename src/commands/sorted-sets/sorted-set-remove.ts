@@ -83,5 +83,14 @@ export function zremrangebylex(ctx: CommandContext, args: Args, reply: ReplyWrit
   if (entry === 0) return reply.integer(0);
   const sets = ks.values.sortedSets;
   sets.lexRange(ks.structure(entry), ks.encodingOf(entry), lexRange);
-  removeRanks(ctx, sets.from, sets.to, SORTED_SET_EVENT.zremrangebylex, reply);
+  const { from, to } = sets;
+  // A replay could find another range, so the record names the ranks (rule "closed records").
+  if (from < to && sets.hasMixedScores(ks.structure(entry), ks.encodingOf(entry))) {
+    const effect = ctx.effect(1, 4);
+    effect.argText('ZREMRANGEBYRANK');
+    effect.arg(args.buf, args.starts[1], args.ends[1]);
+    effect.argNumber(from);
+    effect.argNumber(to - 1);
+  }
+  removeRanks(ctx, from, to, SORTED_SET_EVENT.zremrangebylex, reply);
 }

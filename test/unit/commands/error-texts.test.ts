@@ -8,6 +8,7 @@ const COUNT_RANGE = 'ERR value is out of range, value must between -922337203685
 const LEAST = '-9223372036854775808';
 
 const CASES: readonly [command: string, error: string][] = [
+  ['BLPOP k -1e400', 'ERR timeout is negative'],
   ['SLOWLOG GET 1 2', wrongForm('GET', 'SLOWLOG')],
   ['client Pause 1 write x', wrongForm('Pause', 'CLIENT')],
   ['FUNCTION FLUSH a b', wrongForm('FLUSH', 'FUNCTION')],
