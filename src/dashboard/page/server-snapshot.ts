@@ -65,7 +65,7 @@ function numbersOf(text: string): Record<string, number> {
   return Object.fromEntries(pairs.map(([name, value]) => [name, Number(value)]));
 }
 
-const SECTIONS = ['server', 'clients', 'memory', 'persistence', 'stats', 'keyspace', 'commandstats'];
+const SECTIONS = ['replication', 'server', 'clients', 'memory', 'persistence', 'stats', 'keyspace', 'commandstats'];
 
 export async function takeSnapshot(api: ServerApi): Promise<ServerSnapshot> {
   const [figures, [info]] = await Promise.all([api.figures() as Promise<Figures>, api.runAll([['INFO', ...SECTIONS]])]);
