@@ -31,9 +31,15 @@ export class OfflineData {
   readonly access: ShardAccess;
   /** It journals nothing, and its clock is at 0. */
   readonly executor: Executor;
-  private readonly scripting = new ScriptRuntime(new ScriptStore(createScriptStore()), () => {
-    throw new Error('a record cannot run a script');
-  });
+  private readonly scripting = new ScriptRuntime(
+    new ScriptStore(createScriptStore()),
+    () => {
+      throw new Error('a record cannot run a script');
+    },
+    (warning) => {
+      throw new Error(warning);
+    },
+  );
 
   constructor({ shards, isStriped = false }: Sharding, databases: number) {
     const hashKey: [number, number] = [random32() | 0, random32() | 0];
