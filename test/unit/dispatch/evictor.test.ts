@@ -171,7 +171,7 @@ describe('memory that waits to be freed', () => {
   test('costs no key while its shard is busy', () => {
     const server = overLimit(2 * MIB);
     server.run('UNLINK', 'large');
-    const latch = server.access.latches[server.access.spaces.findIndex((ks) => ks.values.objectsPending > 0)];
+    const latch = server.access.latches[server.parts().executor.ctx.shardOfKey(Buffer.from('large'), 0, 5)];
     expect(latch.tryAcquire()).toBe(true);
     server.run('CONFIG', 'SET', 'maxmemory-policy', 'allkeys-random');
     for (let i = 0; i < 10; i++) server.run('PING');
