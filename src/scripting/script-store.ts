@@ -2,7 +2,7 @@
  * Shared by all threads (rule "no handler waits for a thread"): the sources of scripts by SHA1, function libraries, and which thread runs
  * which script.
  *
- *   control   Int32:  | lock, generation and end of the log | scripts may run all commands | slow scripts | bytes of libraries | – … |
+ *   control   Int32:  | lock, generation and end of the log | scripts may run all commands | slow scripts | bytes of libraries | the log is in use | – … |
  *                     per thread, 8 words:  | kind | wrote, or killed | – | number of scripts begun | bytes of the description | – |
  *             then Float64 per thread: start of its script, steady ms
  *             then 4 KiB per thread: description of a slow script, name and command as JSON
@@ -23,6 +23,8 @@ const MAX_THREADS = 64;
 const FREE = 3;
 const SLOW = 4;
 const LIBRARY_BYTES = 5;
+/** 1 from the first library on. */
+const IS_LOG_USED = 6;
 const RUNNING = 64;
 const RUNNING_WORDS = 8;
 const KIND = 0;
@@ -38,6 +40,9 @@ const TEXTS = CONTROL_WORDS * 4 + MAX_THREADS * 8;
 
 /** Fewer bytes of replaced and deleted libraries are not worth a new generation of the log. */
 const MIN_DEAD_BYTES = 1024 * 1024;
+
+/** The first page of the log stays when all libraries are deleted. So a tiny maxmemory is exceeded also without keys, as in Redis. */
+const LOG_BASE_BYTES = 4096;
 
 const RECORD = { library: 1, noLibrary: 2, noLibraries: 3 } as const;
 /** Kinds of what a thread runs. */
@@ -120,6 +125,7 @@ export class ScriptStore {
       // the log holds the old code and the new one for a moment
       fits = body === null || (others + added <= Math.max(maxBytes, before) && before + added <= this.logCapacity);
       if (fits) words[LIBRARY_BYTES] = others + added;
+      if (fits && body !== null) words[IS_LOG_USED] = 1;
       return fits ? [record] : [];
     });
     if (log.bytes > 2 * this.libraryBytes + MIN_DEAD_BYTES) log.compact();
@@ -147,7 +153,7 @@ export class ScriptStore {
 
   /** Shared memory that scripts and libraries use now. It is the same for all threads, also without `sync`. */
   get storedBytes(): number {
-    return this.scripts.bytes + this.libraryBytes;
+    return this.scripts.bytes + this.libraryBytes + this.words[IS_LOG_USED] * LOG_BASE_BYTES;
   }
 
   get libraryBytes(): number {
