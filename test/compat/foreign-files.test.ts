@@ -63,7 +63,9 @@ describeWith(['redis-server'], `an append-only file of another project${WITHOUT}
     const stock = await servers.start({ command: STOCK, folder: copy, options });
     const server = await servers.start(skein(folder));
     expect(await digestOf(server)).toBe(await digestOf(stock));
-    expect(server.log().match(/ failed: /g)).toHaveLength(stock.log().match(/== CRITICAL ==/g)!.length);
+    // a replay accepts the deletion of a library that is missing
+    const failures = stock.log().match(/== CRITICAL ==(?!.*'Library not found')/g)!;
+    expect(server.log().match(/ failed: /g)).toHaveLength(failures.length);
   });
 });
 
