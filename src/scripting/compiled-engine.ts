@@ -111,6 +111,7 @@ export class CompiledEngine implements ScriptEngine {
   /** Compiles under the limits of a script. Returns the chunk's function, or the error. */
   private compile(source: Buffer, chunk: string, library: Library): LuaFunction | string {
     if (this.isRunning) return IS_RUNNING;
+    this.heap.limitCachedCode();
     this.begin();
     this.isCompiling = true;
     this.endsMs = this.parts.steadyMs() + COMPILE_TIMEOUT_MS;

@@ -28,6 +28,7 @@ export class ScriptHeap {
   /** A script gets "not enough memory" when the heap would exceed this. */
   readonly maxBytes = Math.floor(HEAP_SHARE.scripts);
   private unmeasuredBytes = 0;
+  private checkedCodeLength = 0;
   /** What remained when the libraries were last dropped. To drop them again frees nothing of it. */
   private otherBytes = 0;
 
@@ -52,6 +53,13 @@ export class ScriptHeap {
     const isEnough = (): boolean => heapBytes() <= limit - BYTES_PER_MEASUREMENT * 2;
     collectUntil(isEnough);
     return !isEnough();
+  }
+
+  /** Call this before compiling. V8 keeps the code of dropped scripts in its cache until the heap is nearly full, and short scripts never measure it. */
+  limitCachedCode(): void {
+    if (compiled.codeLength - this.checkedCodeLength < MIN_CACHED_CODE_LENGTH * 4) return;
+    this.checkedCodeLength = compiled.codeLength;
+    if (heapBytes() > this.maxBytes) collectUntil(() => heapBytes() <= this.maxBytes * RETAINED_SHARE);
   }
 
   /** Frees the memory of libraries that have just been dropped. */
