@@ -92,8 +92,8 @@ export interface ServerContext extends InfoSource {
 export interface ReplicaFeedLink {
   /** Everything that was written before has left. */
   continue(): void;
-  /** REPLCONF ACK. `synced`: the offset that is on its disk; -1: it did not tell. */
-  acknowledge(offset: number, synced: number): void;
+  /** REPLCONF ACK. `synced`: the offset that is on its disk; -1: it did not tell. `hasStopped`: it cannot apply what follows. */
+  acknowledge(offset: number, synced: number, hasStopped: boolean): void;
   /** The connection has closed. */
   end(): void;
 }

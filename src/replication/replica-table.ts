@@ -19,6 +19,7 @@ const STATE_NAMES = ['', 'wait_bgsave', 'send_bulk', 'online'];
 const STATE = 0;
 const PORT = 1;
 const ADDRESS_LENGTH = 2;
+const STOPPED = 3;
 const ADDRESS = 16;
 // Float64
 const CLIENT = 2;
@@ -40,6 +41,8 @@ export interface ReplicaFigures extends ReplicaPlace {
   port: number;
   state: string;
   isOnline: boolean;
+  /** It cannot apply the stream, and only repeats its last good offset. */
+  hasStopped: boolean;
   /** Offset that it has acknowledged last (-1: none yet), and when (monotonic ms). */
   acked: number;
   ackedMs: number;
@@ -78,6 +81,7 @@ export class ReplicaTable {
     const at = this.wordAt(place);
     const first = this.doubleAt(place);
     i32[at + PORT] = port;
+    i32[at + STOPPED] = 0;
     i32[at + ADDRESS_LENGTH] = this.bytes.write(ip, (at + ADDRESS) * 4, MOST_ADDRESS_BYTES, 'latin1');
     f64[first + CLIENT] = client;
     f64[first + CURSOR] = Number.POSITIVE_INFINITY;
@@ -120,6 +124,12 @@ export class ReplicaTable {
     return Math.min(this.raise(first + ACKED, offset), this.raise(first + SYNCED, synced));
   }
 
+  /** Notes whether the replica has stopped at a write that it cannot apply. Returns true if that is a change. */
+  setStopped(place: number, hasStopped: boolean): boolean {
+    const value = Number(hasStopped);
+    return Atomics.exchange(this.words.i32, this.wordAt(place) + STOPPED, value) !== value;
+  }
+
   private raise(word: number, offset: number): number {
     const before = this.words.f64[word];
     if (offset <= before) return Number.POSITIVE_INFINITY;
@@ -143,6 +153,7 @@ export class ReplicaTable {
         port: i32[at + PORT],
         state: STATE_NAMES[state],
         isOnline: state === REPLICA_STATE.online,
+        hasStopped: Atomics.load(i32, at + STOPPED) === 1,
         acked: f64[first + ACKED],
         ackedMs: f64[first + ACKED_MS],
       });
@@ -160,9 +171,10 @@ export class ReplicaTable {
     return count;
   }
 
-  /** Replicas that are online and were heard within `mostLagSeconds`, counted in whole seconds as in Redis. */
+  /** Replicas that are online, apply the stream, and were heard within `mostLagSeconds`, counted in whole seconds as in Redis. */
   countGood(mostLagSeconds: number, nowMs: number): number {
-    return this.all().filter((one) => one.isOnline && Math.floor((nowMs - one.ackedMs) / 1000) <= mostLagSeconds)
-      .length;
+    return this.all().filter(
+      (one) => one.isOnline && !one.hasStopped && Math.floor((nowMs - one.ackedMs) / 1000) <= mostLagSeconds,
+    ).length;
   }
 }

@@ -3,7 +3,7 @@ import { readdirSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import type { Command, RespClient } from '../server/resp-client.ts';
 import { SKEIN } from '../server/server-command.ts';
-import { freePort } from '../server/server-process.ts';
+import { freePort, type Options } from '../server/server-process.ts';
 import { waitUntil } from '../server/wait-until.ts';
 import { HISTORY, infoBecomes, infoField, type ScriptedLink, snapshotOf } from './scripted-master.ts';
 import { ScriptedReplicas } from './scripted-replicas.ts';
@@ -182,4 +182,23 @@ test('TRIMSLOTS and CLUSTER FLUSHSLOT delete slots without cluster mode too, and
   expect(String(await client.callRaw(['TRIMSLOTS', 'RANGES', 1, 0, 16383]))).toMatch(/^-ERR Only the master/);
   expect(String(await client.callRaw(['CLUSTER', 'FLUSHSLOT', 11298]))).toMatch(/^-ERR Only the master/);
   expect(await client.must('KEYS', '*')).toEqual(['d']);
+});
+
+test('min-replicas-to-write does not count a replica while it is stopped', async () => {
+  const start = async (options: Options) =>
+    group.servers.start({ command: SKEIN, options: { workers: 1, ...options } });
+  const master = await start({ 'min-replicas-to-write': 1, 'repl-diskless-sync-delay': 0 });
+  const replica = await (await start({ replicaof: ['127.0.0.1', master.port], databases: 1 })).connect();
+  const writer = await master.connect();
+  const set = async () => String(await writer.callRaw(['SET', 'a', 1]));
+  await writer.must('SELECT', 1);
+  await infoBecomes(replica, 'master_link_status', 'up');
+  await waitUntil('a write is accepted', async () => (await set()) === '+OK\r\n');
+  await stopped(replica);
+  await infoBecomes(writer, 'min_slaves_good_slaves', 0);
+  await waitUntil('writes are rejected', async () => (await set()).startsWith('-NOREPLICAS'));
+  expect(await infoField(writer, 'connected_slaves')).toBe('1');
+
+  await replica.must('CONFIG', 'SET', 'replica-ignore-apply-errors', 'yes');
+  await waitUntil('writes are accepted again', async () => (await set()) === '+OK\r\n');
 });

@@ -137,7 +137,8 @@ export class ScriptedMaster {
     if (name === 'PSYNC') {
       link.wish = words;
       this.waiting.push(link);
-    } else if (words[0] === 'ACK') [link.acked, link.synced] = [Number(words[1]), Number(words[3] ?? -1)];
+    } else if (words[0] === 'ACK')
+      [link.acked, link.synced] = [Number(words[1]), words[2] === 'FACK' ? Number(words[3]) : -1];
     else link.socket.write('+OK\r\n');
   }
 }

@@ -115,9 +115,10 @@ function setOption(options: ReplicaOptions, name: string, value: string): string
   }
 }
 
-/** REPLCONF ACK offset [FACK offset]. It has no reply. */
+/** REPLCONF ACK offset [FACK offset] [STOPPED 1]. It has no reply. */
 function acknowledge({ feed }: Session, args: Args, at: number): void {
   const offset = Number(args.text(at + 1));
   const synced = args.count > at + 3 && args.equalsIgnoreCase(at + 2, 'fack') ? Number(args.text(at + 3)) : -1;
-  if (Number.isSafeInteger(offset) && Number.isSafeInteger(synced)) feed?.acknowledge(offset, synced);
+  const hasStopped = args.equalsIgnoreCase(args.count - 2, 'stopped');
+  if (Number.isSafeInteger(offset) && Number.isSafeInteger(synced)) feed?.acknowledge(offset, synced, hasStopped);
 }

@@ -102,13 +102,16 @@ export class ReplicaFeed implements ReplicaFeedLink {
     this.continue();
   }
 
-  acknowledge(offset: number, synced: number): void {
+  acknowledge(offset: number, synced: number, hasStopped: boolean): void {
     const { place, session, options } = this.replica;
     if (this.phase === 'sent' && !options.isRdbOnly) {
       this.phase = 'stream';
       this.continueSoon();
     }
-    if (this.phase === 'stream') this.parts.log.acknowledge(place, offset, synced, session.nowMs);
+    if (this.phase !== 'stream') return;
+    const { log, control } = this.parts;
+    log.acknowledge(place, offset, synced, session.nowMs);
+    if (log.replicas.setStopped(place, hasStopped)) control.send({ kind: 'replicas-changed' });
   }
 
   // ---- sending

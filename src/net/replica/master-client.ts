@@ -136,7 +136,10 @@ export class MasterClient {
     durability.drainAll();
     const offset = replication.headNow();
     this.toldSynced = this.syncedUpTo(offset);
-    this.socket.send(['REPLCONF', 'ACK', offset, ...(this.toldSynced < 0 ? [] : ['FACK', this.toldSynced])]);
+    const synced = this.toldSynced < 0 ? [] : ['FACK', this.toldSynced];
+    // A Skein master then leaves this replica out of min-replicas-to-write. Redis and Valkey ignore the pair.
+    const stopped = replication.applyError.exists ? ['STOPPED', 1] : [];
+    this.socket.send(['REPLCONF', 'ACK', offset, ...synced, ...stopped]);
   }
 
   /** The FACK of an acknowledgement; -1: there is none. */
