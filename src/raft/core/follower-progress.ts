@@ -19,6 +19,8 @@ export class FollowerProgress {
   snapshotAtMs = -Infinity;
   /** Snapshots that it has got since `match` last moved. */
   unusedSnapshots = 0;
+  /** Transfers of a snapshot to it that have failed in a row. */
+  failedTransfers = 0;
   /** It cannot apply the round at this index, so it cannot lead. 0 while its data is sound. */
   failedIndex = 0;
   needsMessage = false;

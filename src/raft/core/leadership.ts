@@ -157,12 +157,13 @@ export class Leadership {
     return NOBODY;
   }
 
-  /** A busy follower installs a snapshot late, so the pause before it gets the file again doubles. */
+  /** A busy follower installs a snapshot late, and one with a full disk fails again, so the pause before it gets the file again doubles. */
   snapshotEnded(to: NodeId, hasArrived: boolean, nowMs: number): void {
     const follower = this.follower(to);
     if (!follower) return;
-    const elections = hasArrived ? Math.min(2 ** ++follower.unusedSnapshots, MAX_SNAPSHOT_PAUSE) : 1;
-    follower.snapshotAtMs = nowMs + elections * this.options.timing.electionMs;
+    if (hasArrived) follower.failedTransfers = 0;
+    const doublings = hasArrived ? ++follower.unusedSnapshots : follower.failedTransfers++;
+    follower.snapshotAtMs = nowMs + Math.min(2 ** doublings, MAX_SNAPSHOT_PAUSE) * this.options.timing.electionMs;
   }
 
   /** A commit travels with the next round. Only if none comes up to the tick does it get a message of its own. */
