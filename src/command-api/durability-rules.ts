@@ -6,7 +6,7 @@
 
 import { POLICY, type Policy } from '../journal/journal-memory.ts';
 import { KeyMatcher } from '../keyspace/key-matcher.ts';
-import { isMarkerKey } from '../keyspace/own-keys.ts';
+import { isMarkerKey, isSessionKey } from '../keyspace/own-keys.ts';
 
 interface Rule {
   keys: KeyMatcher;
@@ -40,7 +40,11 @@ export class DurabilityRules {
   policyOf(db: number, buf: Uint8Array, start: number, end: number, usual: Policy): Policy {
     // a marker must be in the journal if any key of its slot is
     if (this.hasNone && isMarkerKey(buf, start, end)) return usual;
-    for (const rule of this.rules) if (rule.keys.matches(db, buf, start, end)) return rule.policy;
+    for (const { keys, policy } of this.rules) {
+      if (!keys.matches(db, buf, start, end)) continue;
+      // If the changes of a CLIENT ONCE request outlived its session, a repetition would run it again.
+      if (policy !== POLICY.none || !isSessionKey(buf, start, end)) return policy;
+    }
     return usual;
   }
 

@@ -14,7 +14,7 @@ export function sessionKey(session: string, user: string): Buffer {
   return Buffer.from(`${SESSION_PREFIX}${session}:${Buffer.from(user, 'latin1').toString('hex')}`, 'latin1');
 }
 
-export function isSessionKey(buf: Buffer, start: number, end: number): boolean {
+export function isSessionKey(buf: Uint8Array, start: number, end: number): boolean {
   return beginsWith(SESSION_PREFIX, buf, start, end);
 }
 

@@ -50,6 +50,13 @@ test.each(['DB 1', 'DB 2 DB 1'])('COPY … %s of a key that is not journalled', 
   expect(await run('LRANGE {a} 0 -1')).toEqual(['y']);
 });
 
+test.each(['db:15 none', 'n everysec * none'])('the session of CLIENT ONCE is journalled under %s', async (rule) => {
+  await setRule(rule);
+  await run('CLIENT ONCE session 1', 'INCR n');
+  await replay();
+  expect(await run('CLIENT ONCE session 1', 'INCR n', 'GET n')).toEqual('1');
+});
+
 test('COPY with two databases follows the rule of the last one', async () => {
   await setRule('db:1 none');
   await run('SET {a}1 x', 'COPY {a}1 {a}2 DB 2 DB 1');
