@@ -29,6 +29,12 @@ const SERVER_NUMBER = -1;
 /** Everything is allowed without a password, until settings or commands say otherwise. */
 const OPEN_TO_ALL = ['on', 'nopass', '~*', '&*', '+@all'];
 const NO_ROOM: RuleProblem = { rule: null, message: 'There is no room for more users' };
+/** Every thread keeps the patterns of removed history rules, too. */
+const MAX_HISTORY_PATTERNS = 4096;
+const TOO_MANY_PATTERNS: RuleProblem = {
+  rule: null,
+  message: `there can be ${MAX_HISTORY_PATTERNS} different patterns until a restart`,
+};
 const BAD_NAME: RuleProblem = { rule: null, message: "Usernames can't contain spaces or null characters" };
 const EMPTY_NAME: RuleProblem = { rule: null, message: "Usernames can't be empty" };
 
@@ -211,9 +217,14 @@ export class Users {
     });
   }
 
-  /** From now on, the histories of the keys that match these patterns of history rules have the rights of their keys. */
-  protectHistories(patterns: readonly string[]): RuleProblem | null {
-    return this.change(() => patterns.filter((one) => !this.derivedKeys.historyPatterns.has(one)).map(historyRecord));
+  /** Gives histories the rights of their keys. Call it with the text of the setting history-rule, before the rules take effect. */
+  protectHistories(rules: string): RuleProblem | null {
+    const patterns = rules.split(' ').filter((word, i) => i % 2 === 0 && word !== '');
+    return this.change(() => {
+      const known = this.derivedKeys.historyPatterns;
+      const added = [...new Set(patterns)].filter((one) => !known.has(one));
+      return known.size + added.length > MAX_HISTORY_PATTERNS ? TOO_MANY_PATTERNS : added.map(historyRecord);
+    });
   }
 
   private newNumber(): number {

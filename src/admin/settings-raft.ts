@@ -24,9 +24,13 @@ export const EXCLUDED_BY_RAFT = [
   'cross-shard',
   'min-replicas-to-write',
 ] as const;
-/** CONFIG SET refuses them on a member: the log replaces the journal, and the first member has fixed the durability rules. */
+/**
+ * CONFIG SET refuses them on a member: the log replaces the journal, and the first member has fixed the durability rules. The log cannot
+ * follow `dir`, so after CONFIG REWRITE the member would start on an empty directory, without its log and its vote.
+ */
 export const FIXED_WITH_RAFT: readonly string[] = [
   ...EXCLUDED_BY_RAFT,
+  'dir',
   'appendonly',
   'appendfsync',
   'shard-appendfsync',

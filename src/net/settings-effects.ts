@@ -24,7 +24,7 @@ import { hasFewReplicas } from './master/good-replicas.ts';
 import { switchRole } from './replica/role-switch.ts';
 import { TLS_MATERIAL } from './tls-material.ts';
 import { TLS_REFUSED, type TlsStore, updateTls } from './tls-store.ts';
-import { protectHistories, setDefaultPassword } from './user-settings.ts';
+import { setDefaultPassword } from './user-settings.ts';
 
 /** A rewrite of the journal must end within 20 s. */
 const RETRY_MS = 2;
@@ -77,9 +77,7 @@ const EFFECTS: Readonly<Record<string, (targets: SettingsTargets) => string | nu
   'shard-appendfsync': applyPolicies,
   'durability-rule': ({ settings, access, journalMemory }) =>
     switchRules({ access, memory: journalMemory }, settings.text('durability-rule')),
-  'history-rule': ({ settings, access, host, users }) => {
-    const error = protectHistories(settings, users);
-    if (error !== null) return error;
+  'history-rule': ({ settings, access, host }) => {
     underAllLatches(access, () => setHistoryRules(access.process, settings.text('history-rule'), host.clock.wallMs()));
     return null;
   },

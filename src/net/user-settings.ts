@@ -16,8 +16,8 @@ const NO_ACL_FILE =
 
 /** At the start. Returns null, or an error text. */
 export function loadUsers(settings: SettingsStore, users: Users): string | null {
-  const historyError = protectHistories(settings, users);
-  if (historyError !== null) return historyError;
+  const historyError = users.protectHistories(settings.text('history-rule'));
+  if (historyError !== null) return historyError.message;
   const lines = userLines(settings.text('user'));
   if (settings.text('aclfile') !== '') return lines.length > 0 ? TWO_SOURCES : loadAclFile(settings, users);
   setDefaultPassword(users, settings.text('requirepass'));
@@ -27,12 +27,6 @@ export function loadUsers(settings: SettingsStore, users: Users): string | null 
       return `Error loading ACL rule '${problem.rule ?? ''}' for the user named '${name}': ${problem.message}`;
   }
   return null;
-}
-
-/** Tells the users which keys the setting history-rule gives a history. Call it before the rules take effect. Returns null, or an error text. */
-export function protectHistories(settings: SettingsStore, users: Users): string | null {
-  const words = settings.text('history-rule').split(' ');
-  return users.protectHistories(words.filter((word, i) => i % 2 === 0 && word !== ''))?.message ?? null;
 }
 
 /** The setting requirepass is the only password of the default user. '': it needs none. */

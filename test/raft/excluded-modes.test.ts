@@ -23,15 +23,16 @@ async function expectRejected(client: RespClient, lines: string[], error: RegExp
 }
 
 test('a member of a Raft group', async () => {
-  const [member] = await group.start(1);
+  const [member] = await group.start(1, { 'enable-protected-configs': 'yes' });
   const client = await member.connect();
   const commands = ['REPLICAOF 127.0.0.1 1', 'SLAVEOF 127.0.0.1 1', 'REPLICAOF NO ONE', 'FAILOVER'];
   const settings = [
     ...['durability-rule *_none', 'appendfsync no', 'shard-appendfsync 0_no', 'appendonly yes', 'port 0'],
-    ...['min-replicas-to-write 1', 'min-slaves-to-write 1', 'feed-backlog-size 1mb', 'cross-shard ring'],
+    ...['min-replicas-to-write 1', 'min-slaves-to-write 1', 'feed-backlog-size 1mb', 'cross-shard ring', 'dir ..'],
   ];
   await expectRejected(client, [...commands, ...settings.map((pair) => `CONFIG SET ${pair}`)], /Raft/);
   await expectRejected(client, ['CONFIG SET replicaof 127.0.0.1_1'], /immutable/);
+  await expectRejected(client, ['CONFIG SET raft-regions 64'], /more regions than/);
   expect(await client.call('SET', 'k', 'v')).toBe('OK');
 });
 

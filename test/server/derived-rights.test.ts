@@ -92,3 +92,15 @@ test('BCAST tracking names only the keys that the user may read now', async () =
   await waitUntil('the second invalidation', () => pushed().includes('new:2'));
   expect(pushed()).toEqual(['own:1', 'new:2']);
 });
+
+test('a history rule that cannot be protected is rejected, also inside MULTI', async () => {
+  const client = await (await servers.start({ command: SKEIN, skeinOptions: { workers: 1 } })).connect();
+  const rules = (round: number) => Array.from({ length: 128 }, (_, i) => `${round}:${i} 1h`).join(' ');
+  const setRules = (round: number) => ['CONFIG', 'SET', 'history-rule', rules(round)];
+  for (let round = 0; round < 32; round++) await client.must(...setRules(round));
+  const [alone, , , executed] = await client.pipeline([setRules(32), ['MULTI'], setRules(32), ['EXEC']]);
+  expect(alone).toHaveProperty('message', expect.stringMatching(/4096 different patterns/));
+  expect(executed).toEqual([alone]);
+  expect(await client.must('CONFIG', 'GET', 'history-rule')).toEqual(['history-rule', rules(31)]);
+  await client.must(...setRules(0));
+});

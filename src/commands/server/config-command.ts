@@ -11,7 +11,7 @@ import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { usageConflict } from './key-usage-setting.ts';
 
 /** Applying these settings only checks them and needs no latch, so EXEC can reply with the error. */
-const ONLY_CHECKED = ['maxclients', 'workers'];
+const ONLY_CHECKED = ['maxclients', 'workers', 'raft-regions'];
 
 export function configGetCommand(session: Session, args: Args, reply: ReplyWriter): void {
   const patterns: string[] = [];
@@ -28,7 +28,7 @@ export function configSetCommand(session: Session, args: Args, reply: ReplyWrite
   if (args.count % 2 !== 0) return reply.error(ERR.SYNTAX);
   const pairs: [string, string][] = [];
   for (let i = 2; i < args.count; i += 2) pairs.push([args.text(i), args.text(i + 1)]);
-  const { settings, control, loading, asyncLoading } = session.server;
+  const { settings, control, users, loading, asyncLoading } = session.server;
   let isAnsweredLater = false;
   const error = configSet(settings, pairs, {
     localClient: isLocal(session),
@@ -38,6 +38,10 @@ export function configSetCommand(session: Session, args: Args, reply: ReplyWrite
       // Conflicts are checked here and not with the effects, because a transaction has the effects only after its reply.
       const conflict = missingPortError(settings) ?? usageConflict(settings);
       if (conflict !== null) return conflict;
+      const historyError = names.includes('history-rule')
+        ? users.protectHistories(settings.text('history-rule'))
+        : null;
+      if (historyError !== null) return historyError.message;
       for (const name of names.filter(hasNoEffect))
         control.log(`CONFIG SET ${name} is accepted, but has no effect in this version`);
       if (session.isExecuting && !names.every((name) => ONLY_CHECKED.includes(name)))
