@@ -67,6 +67,18 @@ test.each([
   }
 });
 
+test('a Raft member takes the rights of other users from the identity file of an earlier version', async () => {
+  const member = await servers.start({
+    command: SKEIN,
+    skeinOptions: { workers: 1, shards: 1, raft: 'yes', 'raft-port': await freePort() },
+  });
+  const path = join(member.folder, 'raft', 'identity');
+  await member.kill();
+  chmodSync(path, 0o644);
+  servers.add(await member.restart());
+  expect(statSync(path).mode & 0o777).toBe(0o600);
+});
+
 test('the log warns that passwords do not protect the cluster bus', async () => {
   await waitUntil('the warning', () => /cluster bus .* has no authentication/.test(server.log()));
 });

@@ -1,6 +1,6 @@
 /** What a member must know before the shared memory is created: who it is, and the facts of its group. */
 
-import { chmodSync } from 'node:fs';
+import { chmodSync, constants, statSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { missingPortError } from '../../../admin/listeners.ts';
 import type { LoadedSettings } from '../../../admin/settings-parser.ts';
@@ -9,7 +9,7 @@ import { SettingsStore } from '../../../admin/settings-store.ts';
 import { settingByName } from '../../../admin/settings-table.ts';
 import { placeOf } from '../../../data-set/data-directory.ts';
 import { claimFolder } from '../../../data-set/folder-claim.ts';
-import { systemFiles } from '../../../env/files.ts';
+import { OWNER_ONLY, systemFiles } from '../../../env/files.ts';
 import type { Host } from '../../../env/host.ts';
 import { random32 } from '../../../env/random.ts';
 import { TOP_MANIFEST } from '../../../persistence/data-set.ts';
@@ -17,6 +17,7 @@ import { findRedisJournal } from '../../../persistence/redis-files.ts';
 import { prepareNewFolder } from '../../../raft/store/file-store.ts';
 import {
   type GroupFacts,
+  IDENTITY_FILE,
   type NodeIdentity,
   newGroupKeys,
   newNodeId,
@@ -68,6 +69,7 @@ async function findNode(
   const stored = readIdentity(systemFiles, folder);
   if (stored !== null) {
     checkFit(given, stored.group);
+    protectIdentity(`${folder}/${IDENTITY_FILE}`, log);
     return new RaftNode(folder, await rescueIfWanted(folder, stored, settings, log), false);
   }
   if (settings.text('raft-rescue') !== '') throw new RaftStartError(`raft-rescue finds no member in ${folder}`);
@@ -80,6 +82,17 @@ async function findNode(
   const identity = { ...(await joinGroup(settings, (group) => checkFit(given, group), log)), salt: random32() };
   writeIdentity(systemFiles, folder, identity);
   return new RaftNode(folder, identity, false);
+}
+
+/** Earlier versions let everybody read this file, which has the secret of the group. */
+function protectIdentity(path: string, log: (text: string) => void): void {
+  try {
+    if ((statSync(path).mode & constants.S_IROTH) !== 0) chmodSync(path, OWNER_ONLY);
+  } catch (error) {
+    log(
+      `WARNING: ${path} has the secret of the group, and its mode could not be set to 0600: ${(error as Error).message}`,
+    );
+  }
 }
 
 function conflictOf(settings: SettingsStore): string | null {
