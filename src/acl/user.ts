@@ -147,9 +147,21 @@ export class User {
 
   /** The rules as in ACL LIST. They make this user of a new one. */
   get text(): string {
-    const [own, ...others] = this.selectors;
     const hashes = this.passwords.map((hash) => `#${hash}`);
-    return [...this.flags, ...hashes, own.text, ...others.map((one) => `(${one.text})`)].join(' ');
+    return [...this.flags, ...hashes, this.rightsText].join(' ');
+  }
+
+  /** The part of `text` that says which commands, keys and channels are allowed. */
+  get rightsText(): string {
+    const [own, ...others] = this.selectors;
+    return [own.text, ...others.map((one) => `(${one.text})`)].join(' ');
+  }
+
+  /** Returns an unlisted user of this name with the rights of a `rightsText`. It has no rights if this server cannot read the text. */
+  withRights(text: string): User {
+    const user = new User(this.name, this.number, this.catalog, false, this.derivedKeys);
+    if (user.apply(text.split(' '), false) !== null) user.revokeAll();
+    return user;
   }
 }
 

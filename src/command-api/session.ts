@@ -178,6 +178,8 @@ export class Session implements Listener {
   /** A LINK_STATE number, and the challenge of the link. */
   linkState: number = LINK_STATE.none;
   linkNonce = '';
+  /** The rights that a link's client has at its own node, which calls inside scripts need too. Null: they are not limited. */
+  linkRights: { readonly text: string; readonly user: User } | null = null;
   /** What a replica has told about itself (REPLCONF). */
   replicaOptions: ReplicaOptions | null = null;
   /** The client is a replica. Null: it is not. */

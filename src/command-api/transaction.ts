@@ -63,7 +63,7 @@ export class Transaction {
   /** A queued command may not run while data is loading. */
   /** Flags that some queued command lacks, of those that permit a command in a special state. */
   private lackedFlags = 0;
-  private runsScripts = false;
+  runsScripts = false;
 
   /** Queues a copy of a command. `flags`: those of the command and of the script that it runs. */
   queue(command: Command, args: Args, flags: number): void {

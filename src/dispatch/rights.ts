@@ -30,9 +30,11 @@ export function refuseByRights(session: Session, command: Command, args: Args): 
   return refuse(session, command, args, false, NO_PERMISSION);
 }
 
-/** The same for a command that a script calls. */
+/** The same for a command that a script calls. The node of a relayed client cannot see that call, so its rights are checked here. */
 export function refuseInScript(session: Session, command: Command, args: Args): string | null {
-  return refuse(session, command, args, true, IN_SCRIPT);
+  const { user, linkRights } = session;
+  const error = user.isUnrestricted ? null : refuse(session, command, args, true, IN_SCRIPT);
+  return error ?? (linkRights === null ? null : refuse(session, command, args, true, IN_SCRIPT, linkRights.user));
 }
 
 /** The same for a command of EXEC: the rights may have changed since it was queued. */
@@ -46,8 +48,14 @@ export function refuseRemotely(user: User, command: Command, args: Args): string
   return denial === ALLOWED ? null : (unnamedKeysError(command, args, denial) ?? NO_PERMISSION(user, command, denial));
 }
 
-function refuse(session: Session, command: Command, args: Args, inScript: boolean, wording: Wording): string | null {
-  const { user } = session;
+function refuse(
+  session: Session,
+  command: Command,
+  args: Args,
+  inScript: boolean,
+  wording: Wording,
+  user = session.user,
+): string | null {
   const denial = findDenial(user, command, args);
   if (denial === ALLOWED) return null;
   const ownError = unnamedKeysError(command, args, denial);

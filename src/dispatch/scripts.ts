@@ -467,7 +467,7 @@ export class Scripts implements ScriptHost {
     if ((command.flagBits & FLAG.noscript) !== 0 && !this.runtime.store.isFree) return NOT_IN_SCRIPTS;
     if (command.isScript) return NOT_IN_SCRIPTS;
     const session = this.session!;
-    const denial = session.user.isUnrestricted ? null : refuseInScript(session, command, args);
+    const denial = refuseInScript(session, command, args);
     if (denial !== null) return denial;
     if (this.isStale && (command.flagBits & FLAG.stale) === 0) return STALE_COMMAND;
     const called = this.called!;
@@ -524,9 +524,9 @@ export class Scripts implements ScriptHost {
   allows(args: Args): boolean | null {
     const command = this.executor.commands.lookup(args);
     if (command === null || command.isContainer) return null;
-    const user = this.session?.user;
+    const users = [this.session?.user, this.session?.linkRights?.user];
     // a library that is being loaded has no user
-    return user === undefined || findDryRunDenial(user, command, args) === ALLOWED;
+    return users.every((user) => user === undefined || findDryRunDenial(user, command, args) === ALLOWED);
   }
 
   // ---- undo

@@ -278,6 +278,36 @@ test('a follower checks the patterns of SORT, and the rights again at EXEC, as a
   expect(await ask(follower, 'ACL', 'LOG', 1)).toEqual([expect.arrayContaining(['multi', 'bob'])]);
 });
 
+test("calls inside scripts need the follower's rights, too, and follow their changes", async () => {
+  await ask(leader, 'ACL', 'SETUSER', 'eve', 'on', '>secret', '~*', '&*', '+@all');
+  await ask(follower, 'ACL', 'SETUSER', 'eve', 'on', '>secret', '~e:*', '+@all');
+  await client.pipeline(words('SET private treasure; SET e:own mine; AUTH eve secret'));
+  const read = (key: string): Command => ['EVAL', "return redis.call('GET', ARGV[1])", 0, key];
+  const denied = errorLike(/^ERR ACL failure in script/);
+  expect(await client.pipeline([['MULTI'], read('private'), ['EXEC']])).toEqual(['OK', 'QUEUED', [denied]]);
+  expect(await client.pipeline([read('private'), read('e:own')])).toEqual([denied, 'mine']);
+  expect(await client.call('EVAL', "return redis.acl_check_cmd('GET', 'private')", 0)).toBeNull();
+  await ask(follower, 'ACL', 'SETUSER', 'eve', '(%R~private +get)');
+  expect(await client.call(...read('private'))).toBe('treasure');
+  await ask(follower, 'ACL', 'SETUSER', 'eve', 'clearselectors');
+  expect(await client.call(...read('private'))).toEqual(denied);
+  await ask(follower, 'ACL', 'SETUSER', 'eve', '~*', '&*');
+  expect(await client.call(...read('private'))).toBe('treasure');
+});
+
+test('BCAST tracking names only keys that the user may read at the follower', async () => {
+  await ask(leader, 'ACL', 'SETUSER', 'tom', 'on', '>secret', '~*', '+@all');
+  await ask(follower, 'ACL', 'SETUSER', 'tom', 'on', '>secret', '~t:*', '+@all');
+  const cache = await group.connect(follower, 3);
+  await cache.pipeline(words('AUTH tom secret; CLIENT TRACKING ON BCAST; SET t:first 1'));
+  const names = (): unknown[] => cache.pushes.flatMap(({ items }) => items[1]);
+  await ask(leader, 'SET', 'private', 1);
+  await ask(leader, 'MSET', 'private{x}', 1, 't:{x}', 1);
+  await cache.must('SET', 't:last', 1);
+  await group.until('the invalidations', () => names().includes('t:{x}') && names().includes('t:last'));
+  expect(new Set(names())).toEqual(new Set(['t:first', 't:{x}', 't:last']));
+});
+
 test('a step with a huge argument gets an error', async () => {
   expect(await client.call(STEP, Buffer.alloc(MAX_TEXT_BYTES + 1))).toEqual(errorLike(/^ERR argument is too long/));
 });

@@ -12,6 +12,7 @@ import { isReachable, leaderOf, ownId } from '../../raft/group-view.ts';
 import type { WorkerThread } from '../worker-thread.ts';
 import { stateOf } from './link-protocol.ts';
 import { BROKEN, type LinkEnd, type LinkEvents, MemberLink } from './member-link.ts';
+import { filterInvalidation } from './relayed-invalidations.ts';
 import { REQUEST, RequestQueue } from './request-queue.ts';
 
 export const NO_LEADER = 'CLUSTERDOWN The group has no leader that this node can reach';
@@ -53,6 +54,8 @@ export class LeaderRequests implements LinkEvents {
   private link: MemberLink | null = null;
   private lastTried = NOBODY;
   private isLinkUsed = false;
+  /** The link may bring invalidations of BCAST tracking, even if the client has changed its mode since. */
+  private hasBroadcast = false;
   private queuedReplies = 0;
   private timer: Timer | null = null;
   private isScheduled = false;
@@ -132,6 +135,7 @@ export class LeaderRequests implements LinkEvents {
 
   private send(leader: Member | null): void {
     const { queue, link, session, worker } = this;
+    this.hasBroadcast ||= session.tracking?.broadcast === true;
     if (link?.isReady && link.member.id === leader?.id) {
       if (this.mayHaveChanged) link.update(stateOf(session));
       this.mayHaveChanged = false;
@@ -159,6 +163,7 @@ export class LeaderRequests implements LinkEvents {
   }
 
   reply(buf: Buffer, start: number, end: number): void {
+    if (buf[start] === PUSH && this.hasBroadcast) return this.deliverReadable(buf.subarray(start, end));
     if (buf[start] === PUSH || this.queue.sent === 0) return this.deliver(buf, start, end);
     if (this.transaction !== null && this.queuedReplies++ < this.transaction.commands) return;
     this.answer(buf, start, end);
@@ -242,6 +247,13 @@ export class LeaderRequests implements LinkEvents {
     this.outEnd = end;
   }
 
+  private deliverReadable(push: Buffer): void {
+    const { session } = this;
+    session.server.users.sync();
+    const readable = session.user.isUnrestricted ? push : filterInvalidation(session, push);
+    if (readable !== null) this.deliver(readable, 0, readable.length);
+  }
+
   /** Replies are on their way from here to the connection. */
   get isDelivering(): boolean {
     return this.out !== null;
@@ -264,7 +276,7 @@ export class LeaderRequests implements LinkEvents {
   closeLink(): void {
     this.link?.close();
     this.link = null;
-    this.isLinkUsed = false;
+    this.isLinkUsed = this.hasBroadcast = false;
     this.queuedReplies = 0;
     this.silentMs = NEVER;
     this.queue.markUnsent();

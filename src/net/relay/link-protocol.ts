@@ -5,7 +5,7 @@
  *   SKEIN-RELAY adopt proof state    +OK, or why not. Comes again when the state has changed.
  *   SKEIN-RELAY has-snapshot         :0 or :1
  *   SKEIN-RELAY rejected error       +QUEUED. Takes the place of a queued command that the client may no longer run at its own node.
- *   SKEIN-RELAY multi | unwatch | once name number | caching yes-or-no
+ *   SKEIN-RELAY multi | unwatch | once name number | caching yes-or-no | rights rules-or-empty
  *                                    No reply. They cannot fail, so the next command never runs without them.
  */
 import { createHmac } from 'node:crypto';

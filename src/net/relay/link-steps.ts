@@ -20,10 +20,17 @@ export function runStep(session: Session, args: Args, reply: ReplyWriter): void 
   else if (session.linkState === LINK_STATE.none) reply.error(NO_MEMBER);
   else if (step === 'multi') session.beginMulti();
   else if (step === 'rejected' && args.count === 3) queueRejection(session, args.text(2), reply);
+  else if (step === 'rights') takeRights(session, args.text(2));
   else if (step === 'unwatch') session.server.watches.end(session);
   else if (step === 'has-snapshot') reply.integer(+(session.past !== null));
   else if (step === 'once') [session.onceName, session.onceNumber] = [args.text(2), Number(args.text(3))];
   else if (step === 'caching' && session.tracking !== null) session.tracking.caching = args.text(2) === 'yes';
+}
+
+/** `text` has the client's rights at its own node, and is empty if it may do everything there. */
+function takeRights(session: Session, text: string): void {
+  if (text === '') session.linkRights = null;
+  else if (text !== session.linkRights?.text) session.linkRights = { text, user: session.user.withRights(text) };
 }
 
 /** Queues a command that does nothing, and for which EXEC replies with `error`. */

@@ -1,4 +1,5 @@
 /** What a worker keeps for a client that waits for a leader, or has links to other members. */
+import type { Selector } from '../../acl/selector.ts';
 import type { Command } from '../../command-api/command.ts';
 import type { Relayed } from '../../command-api/relayed.ts';
 import { REPLY_MODE } from '../../command-api/reply-mode.ts';
@@ -42,6 +43,8 @@ export class RelayedClient implements Relayed {
   private lastWords: Buffer | null = null;
   private timer: Timer | null = null;
   private owesUnwatch = false;
+  /** The rights that went with the last script. Null: the user was unrestricted for all scripts so far. */
+  private rights: { readonly selectors: readonly Selector[]; readonly text: string } | null = null;
 
   /** It is in `all` until it ends. */
   constructor(worker: WorkerThread, session: Session, all: Map<Session, RelayedClient>) {
@@ -187,6 +190,7 @@ export class RelayedClient implements Relayed {
     const { tracking } = session;
     if (this.owesUnwatch) queue.writeWords([STEP, 'unwatch']);
     this.owesUnwatch = false;
+    if (command.runsTransaction ? session.multi!.runsScripts : command.isScript) this.writeRights();
     if (session.onceNumber !== 0 && command.fullName !== 'watch') {
       queue.writeWords([STEP, 'once', session.onceName, String(session.onceNumber)]);
       session.onceNumber = 0;
@@ -194,6 +198,16 @@ export class RelayedClient implements Relayed {
     if (tracking === null || tracking.caching === null) return;
     queue.writeWords([STEP, 'caching', tracking.caching ? 'yes' : 'no']);
     tracking.caching = null;
+  }
+
+  /** Only the leader sees what a script calls, so it must know the rights at this node. */
+  private writeRights(): void {
+    const { user } = this.session;
+    const { selectors, isUnrestricted } = user;
+    if (isUnrestricted && this.rights === null) return;
+    // Every change of a user replaces its selectors.
+    if (this.rights?.selectors !== selectors) this.rights = { selectors, text: isUnrestricted ? '' : user.rightsText };
+    this.requests.queue.writeWords([STEP, 'rights', this.rights.text]);
   }
 
   /** Writes all before EXEC, and returns the bits of the request. It is the first one, because MULTI has waited for the others. */
