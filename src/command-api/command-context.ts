@@ -73,6 +73,8 @@ export class CommandContext {
 
   /** Unix ms. Constant during an operation, and never before the time of its shards (rule "time per shard"). */
   nowMs = 0;
+  /** The monotonic ms of the batch, by which the age of unsynced records is measured. */
+  monotonicMs = 0;
   db = 0;
   args: Args;
   reply: ReplyWriter;

@@ -21,7 +21,7 @@ export function removeExpiredKey(ctx: CommandContext, ks: Keyspace, db: number, 
   if (!ctx.leads(ks.shard)) return false;
   if (!ctx.writes && ctx.isHidden(ks, h)) return false;
   // commands that write have waited for the journal at the gate, and need the key removed
-  if (!ctx.writes && ctx.records.isBehind(ks.shard, ctx.nowMs)) return false;
+  if (!ctx.writes && ctx.records.isBehind(ks.shard, ctx.monotonicMs)) return false;
   ks.key(h);
   const record = ctx.recordOnEntry(ks, db, h, 2);
   record.argText('DEL');
@@ -40,7 +40,7 @@ export function removeExpiredKey(ctx: CommandContext, ks: Keyspace, db: number, 
  * the number of removed fields. 0: they stay for now, because the journal is full and the running command only reads.
  */
 export function removeExpiredFields(ctx: CommandContext, ks: Keyspace, db: number, most: number): number {
-  if (!ctx.writes && ctx.records.isBehind(ks.shard, ctx.nowMs)) return 0;
+  if (!ctx.writes && ctx.records.isBehind(ks.shard, ctx.monotonicMs)) return 0;
   if (!ctx.leads(ks.shard)) return 0;
   const h = ks.fieldDeadlines.firstEntry(db);
   const { hashes } = ks.values;

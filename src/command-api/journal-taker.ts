@@ -76,7 +76,7 @@ export class JournalTaker extends RecordTaker {
   private openJournal(ctx: CommandContext, journal: Journal): void {
     for (let i = 0; i < this.openCount; i++) if (this.open[i] === journal) return;
     this.open[this.openCount++] = journal;
-    journal.begin(ctx.nowMs);
+    journal.begin(ctx.monotonicMs);
     if ((ctx.heldCount > 1 || ctx.isBatch) && !journal.feedsRounds) journal.transactionOpen();
   }
 

@@ -62,7 +62,7 @@ export abstract class RecordTaker {
   /** The running command has ended; the operation may have more. Called only while durability rules exist. */
   endCommand(_ctx: CommandContext): void {}
 
-  /** True: the taker is too slow, and commands that write to this shard must wait. Also read without latches. */
+  /** True: the taker is too slow, and commands that write to this shard must wait. Also read without latches. The time is monotonic. */
   isBehind(_shard: number, _nowMs: number): boolean {
     return false;
   }

@@ -5,13 +5,13 @@
  * Invariant 1: if a key is journalled, its value is in the journal; if it is not, the journal has no value of it.
  */
 import { DurabilityRules } from '../command-api/durability-rules.ts';
+import { systemClock } from '../env/clock.ts';
 import { systemFiles } from '../env/files.ts';
 import { Journal } from '../journal/journal.ts';
 import { JournalControl } from '../journal/journal-control.ts';
 import type { JournalMemory } from '../journal/journal-memory.ts';
 import { DURABILITY_RULES, rulesText, setRulesText } from '../shard/rules-text.ts';
 import type { ShardAccess } from '../shard/shard-access.ts';
-import { SHARD_F64 } from '../shard/shared-memory.ts';
 import { underAllLatches } from '../threads/all-latches.ts';
 import { CANNOT_WRITE } from './journal-switch.ts';
 import { dumpChanged, type RecordSink } from './keyspace-dump.ts';
@@ -49,7 +49,7 @@ function journalChanges({ access, memory }: RuleTargets, before: DurabilityRules
   const journals = Array.from({ length: memory.shards }, (_, shard) => new Journal(memory, shard, systemFiles));
   for (const journal of journals) {
     if (!journal.enabled) continue;
-    const writer = new LiveSink(journal, control, access.headers[journal.shard].f64[SHARD_F64.newestMs]);
+    const writer = new LiveSink(journal, control, systemClock.monotonicMs());
     dumpChanged(access.spaces[journal.shard], writer, before, after);
     if (!writer.finish()) return false;
   }

@@ -243,7 +243,7 @@ export class Evictor {
       const ks = this.ctx.spaces[shard];
       const h = ks.find(candidate.db, candidate.hash, candidate.key, 0, candidate.keyBytes);
       if (h === 0 || !keys.isAllowed(ks, candidate.db, h, rules) || keys.wasUsed(ks, h, candidate)) continue;
-      if (this.ctx.records.isBehind(shard, this.ctx.nowMs)) return BUSY;
+      if (this.ctx.records.isBehind(shard, this.ctx.monotonicMs)) return BUSY;
       this.remove(ks, candidate.db, h);
       return EVICTED;
     }

@@ -445,9 +445,9 @@ export class Executor {
     // a script without keys has no shard yet
     if (heldCount === 0) return records.stream?.isBehind() === true;
     for (let i = 0; i < heldCount; i++) {
-      if (!records.isBehind(held[i], this.clockMs)) continue;
+      if (!records.isBehind(held[i], this.ctx.monotonicMs)) continue;
       records.catchUp(held[i]);
-      if (records.isBehind(held[i], this.clockMs)) return true;
+      if (records.isBehind(held[i], this.ctx.monotonicMs)) return true;
     }
     return false;
   }

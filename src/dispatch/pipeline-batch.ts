@@ -145,7 +145,7 @@ export class PipelineBatch {
     this.firstBeganMs = this.lastEndedMs = 0;
     do {
       const command = commands[i]!;
-      continues = !command.isWrite || !ctx.records.isBehind(shard, executor.clockMs);
+      continues = !command.isWrite || !ctx.records.isBehind(shard, ctx.monotonicMs);
       if (!continues) break;
       start = reply.pos;
       if (--this.untimedCalls[command.id] < 0) {

@@ -52,7 +52,7 @@ export class Journal extends RecordLog {
   private readonly backlogBytes: number;
   private readonly drainer: JournalDrain;
   private epoch = -1;
-  /** Time of the operation whose records are appended. */
+  /** The monotonic time of the operation whose records are appended. */
   private nowMs = 0;
 
   /** `files` is what drain() writes with. */
@@ -85,7 +85,7 @@ export class Journal extends RecordLog {
 
   // ---- under the latch -------------------------------------------------------------------------------------------
 
-  /** Starts the records of an operation. `nowMs`: its time. */
+  /** Starts the records of an operation. `nowMs` is its monotonic time. */
   begin(nowMs: number): void {
     const { f64, i32, words } = this;
     const head = f64[words.head];
@@ -137,7 +137,7 @@ export class Journal extends RecordLog {
     return ((i32[words.partHead] - i32[words.partTail]) | 0) > PART_RING - PART_SLACK;
   }
 
-  /** True: with everysec, the oldest unsynced record is too old, because the disk is slow. */
+  /** True: with everysec, the oldest unsynced record is too old, because the disk is slow. `nowMs` is monotonic. */
   syncLate(nowMs: number): boolean {
     const { f64, words } = this;
     if (this.i32[words.policy] !== POLICY.everysec) return false;

@@ -307,6 +307,7 @@ export class WorkerThread implements ConnectionThread {
     const { clock } = this.host;
     const now = clock.monotonicMs();
     this.executor.clockMs = clock.wallMs();
+    this.executor.ctx.monotonicMs = now;
     this.access.usage.advance(now);
     this.access.heartbeats.beat(this.start.thread, now);
     this.settings.refresh();

@@ -155,7 +155,7 @@ function cacheCardinality(ctx: CommandContext, h: number, cardinality: number): 
   const { ks } = ctx;
   if (ctx.past !== null) return;
   if (!Number.isSafeInteger(cardinality) || ks.vEnd - ks.vStart > MAX_SPARSE_BYTES) return;
-  if (ctx.records.isBehind(ks.shard, ctx.nowMs)) return;
+  if (ctx.records.isBehind(ks.shard, ctx.monotonicMs)) return;
   const block = ks.largeBlock(h);
   ks.arena.willChange(block === 0 ? h : block);
   rememberCardinality(ks.vBuf, ks.vStart, cardinality);

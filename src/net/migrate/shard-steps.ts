@@ -72,7 +72,7 @@ export class ShardSteps {
       const count = await this.read(shard, (ks) => {
         const isSettling = (access.headers[shard].i32[SHARD.interest] & INTEREST.settling) !== 0;
         const isPaused = (access.stateBits() & (waitBits() | STATE.loading | STATE.shuttingDown)) !== 0;
-        if (isSettling || isPaused || executor.ctx.records.isBehind(shard, executor.clockMs)) return null;
+        if (isSettling || isPaused || executor.ctx.records.isBehind(shard, executor.ctx.monotonicMs)) return null;
         const entries = choose(ks);
         if (entries.length > 0) this.deleteEntries(ks, db, entries, event);
         return entries.length;

@@ -3,6 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { setHistoryRules } from '../../../src/command-api/history-rules.ts';
 import { ShardMaintenance } from '../../../src/dispatch/shard-maintenance.ts';
 import { DELETION_TIMEOUT_MS } from '../../../src/dispatch/shard-time.ts';
+import { MAX_UNSYNCED_MS } from '../../../src/journal/journal.ts';
 import { MODE, READ_MODE } from '../../../src/raft/raft-memory.ts';
 import { STATE } from '../../../src/shard/shared-memory.ts';
 import { DataRig } from '../raft/data-rig.ts';
@@ -173,4 +174,20 @@ describe('a follower whose clock has expired a key, and then goes back', () => {
     maintain(follower.rig);
     expect(follower.send('DBSIZE')).toBe(':0\r\n');
   });
+});
+
+test.each([-HOUR, HOUR])('a step of %d ms does not change the age of unsynced records', (stepMs) => {
+  const { rig, worker, send, a } = twoShards();
+  const { executor } = worker;
+  let sinceMs = 0;
+  Object.assign(rig.journals[0], {
+    begin: (ms: number) => (sinceMs ||= ms),
+    syncLate: (ms: number) => sinceMs !== 0 && ms - sinceMs > MAX_UNSYNCED_MS,
+  });
+  executor.ctx.monotonicMs = rig.nowMs;
+  send('SET', a, 1);
+  rig.nowMs += stepMs;
+  expect(send('SET', a, 2)).toBe('+OK\r\n');
+  executor.ctx.monotonicMs += MAX_UNSYNCED_MS + 1;
+  expect(send('SET', a, 3)).not.toBe('+OK\r\n');
 });
