@@ -5,7 +5,6 @@
  * it, and so does another user, or a change of the user's password or rights.
  */
 
-import type { ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import Denque from 'denque';
 import type { HeapAccount } from '../../native-free-shm/heap-budget.ts';
@@ -25,6 +24,10 @@ const frames = new CommandFrames();
 const MOST_WAITING = 1000;
 /** The waiting requests of a client that has not logged in may use this much of the heap. */
 const MAX_ANONYMOUS_WAITING_BYTES = 64 * 1024;
+
+/** node:http keeps its parser on the socket. If `onIncoming` returns this value, the parser ends its run as it does for an upgrade. */
+const STOP_PARSING = 2;
+type ParsedSocket = Socket & { parser?: { onIncoming: () => number } | null };
 
 export const NO_PASSWORD = 'NOAUTH Authentication required.';
 export const TOO_MANY_CLIENTS = 'ERR max number of clients reached';
@@ -60,27 +63,43 @@ export class HttpClient implements ReplyTaker {
 
   /** Has the request answered as soon as all earlier ones have been. */
   begin(exchange: HttpExchange): void {
-    if (this.socket.destroyed) return;
+    if (this.socket.destroyed) return this.disconnect();
     if (this.isBusy) return this.enqueue(exchange);
     this.isBusy = true;
     this.answer(exchange);
   }
 
   private enqueue(exchange: HttpExchange): void {
-    const { account } = this;
-    const bytes = exchange.heapBytes;
     const waiting = (this.waiting ??= new Denque());
+    if (waiting.length >= MOST_WAITING) this.disconnect();
+    else if (this.reserve(exchange, exchange.heapBytes)) waiting.push(exchange);
+  }
+
+  /** Reserves `bytes` until the request is answered. Returns false, and disconnects the client, if that is too much. */
+  reserve(exchange: HttpExchange, bytes: number): boolean {
+    const { account } = this;
     const isAnonymous = this.user === null && !this.server.users.isOpen;
-    const isTooMuch = isAnonymous
-      ? account.bytes + bytes > MAX_ANONYMOUS_WAITING_BYTES
-      : waiting.length >= MOST_WAITING;
-    if (isTooMuch || !account.reserve(bytes)) this.socket.destroy();
-    else waiting.push(exchange);
+    const isTooMuch = isAnonymous && account.bytes + bytes > MAX_ANONYMOUS_WAITING_BYTES;
+    if (this.socket.destroyed || isTooMuch || !account.reserve(bytes)) {
+      this.disconnect();
+      return false;
+    }
+    exchange.reservedBytes += bytes;
+    return true;
+  }
+
+  private disconnect(): void {
+    this.socket.destroy();
+    // Node.js would parse the rest of its read, which can be thousands of requests, and keep them until all other sockets have been read.
+    const { parser } = this.socket as ParsedSocket;
+    if (parser) parser.onIncoming = () => STOP_PARSING;
   }
 
   /** The request has been answered. The next one waits until the system has taken the response, so unread responses do not pile up. */
-  finish(response: ServerResponse): void {
+  finish(exchange: HttpExchange): void {
     this.taker = null;
+    if (!this.isClosed) this.account.release(exchange.reservedBytes);
+    const { response } = exchange;
     const { connection } = this;
     // The next request may begin before the next tick, and must then keep the session that it has opened.
     if (connection !== null && !isClean(connection.session, this.user))
@@ -93,7 +112,6 @@ export class HttpClient implements ReplyTaker {
     const next = this.waiting?.shift();
     this.isBusy = next !== undefined;
     if (next === undefined) return;
-    this.account.release(next.heapBytes);
     // not now: replies are being sent, and no command may run meanwhile
     setImmediate(() => this.isClosed || this.answer(next));
   }

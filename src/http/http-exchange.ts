@@ -3,6 +3,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { CommandWords } from './command-frames.ts';
 import { readCredentials, readToken } from './credentials.ts';
 import { type HttpClient, TOO_MANY_CLIENTS } from './http-client.ts';
+import type { BodyHolder } from './http-request.ts';
 import { type ReplyValue, readReplies } from './reply-values.ts';
 
 const JSON_TYPE = 'application/json';
@@ -10,8 +11,9 @@ const NO_BYTES = Buffer.alloc(0);
 /** The objects of a request and its response take about this much of the heap, and so does each name and value of a header. */
 const REQUEST_HEAP_BYTES = 2048;
 const HEADER_HEAP_BYTES = 64;
+const CHUNK_HEAP_BYTES = 256;
 
-export class HttpExchange {
+export class HttpExchange implements BodyHolder {
   readonly request: IncomingMessage;
   readonly response: ServerResponse;
   readonly client: HttpClient;
@@ -19,6 +21,8 @@ export class HttpExchange {
   readonly path: string;
   /** Without the question mark. */
   readonly query: string;
+  /** What the client has reserved for this request, until it is answered. */
+  reservedBytes = 0;
   private isFinished = false;
 
   constructor(request: IncomingMessage, response: ServerResponse, client: HttpClient) {
@@ -108,6 +112,10 @@ export class HttpExchange {
 
   // ---- the body
 
+  holdChunk(bytes: number): boolean {
+    return !this.isFinished && this.client.reserve(this, CHUNK_HEAP_BYTES + bytes);
+  }
+
   /** Reads the whole body. Answers itself if it is too long, and ends if the client does. */
   readBody(take: (body: Buffer) => void): void {
     const { request } = this;
@@ -169,6 +177,6 @@ export class HttpExchange {
     if (this.isFinished) return;
     this.isFinished = true;
     this.response.end(lastPart);
-    this.client.finish(this.response);
+    this.client.finish(this);
   }
 }

@@ -5,7 +5,7 @@
  *
  * It does not listen itself: the worker gives it connections that somebody has accepted.
  */
-import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
+import { createServer, type Server, type ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import { HEAP_SHARE, HeapAccount, HeapBudget } from '../../native-free-shm/heap-budget.ts';
 import { mayRun } from '../command-api/permission.ts';
@@ -15,6 +15,7 @@ import { findForeign, findUnproven } from './browser-guard.ts';
 import type { HttpWorker } from './command-connection.ts';
 import { HttpClient } from './http-client.ts';
 import { HttpExchange } from './http-exchange.ts';
+import { HttpRequest } from './http-request.ts';
 import { findRoute, type Route } from './http-routes.ts';
 
 /** For a slow client: until its headers are here, and until the whole request is here. */
@@ -29,7 +30,7 @@ const MAX_HEADERS = 128;
 
 export class HttpPort {
   private readonly worker: HttpWorker;
-  private readonly server: Server;
+  private readonly server: Server<typeof HttpRequest>;
   private readonly clients = new Map<Socket, HttpClient>();
   private readonly budget = new HeapBudget(HEAP_SHARE.httpRequests);
 
@@ -39,9 +40,12 @@ export class HttpPort {
       {
         ...{ headersTimeout: HEADERS_MS, requestTimeout: REQUEST_MS, keepAliveTimeout: IDLE_MS },
         ...{ connectionsCheckingInterval: CHECK_MS, maxHeaderSize: MAX_HEADER_BYTES },
+        ...{ IncomingMessage: HttpRequest, requireHostHeader: false },
       },
       (request, response) => this.onRequest(request, response),
     );
+    // Node.js would itself answer this and a missing Host header, and its answers would pile up past the limits of HttpClient.
+    this.server.on('checkExpectation', (request, response) => this.onRequest(request, response));
     this.server.maxHeadersCount = MAX_HEADERS + 1;
     // has the server check its timeouts, although it does not listen
     this.server.emit('listening');
@@ -67,10 +71,12 @@ export class HttpPort {
     this.server.closeAllConnections();
   }
 
-  private onRequest(request: IncomingMessage, response: ServerResponse): void {
+  private onRequest(request: HttpRequest, response: ServerResponse): void {
     const client = this.clients.get(request.socket);
     if (client === undefined) return void response.destroy();
-    client.begin(new HttpExchange(request, response, client));
+    const exchange = new HttpExchange(request, response, client);
+    request.holder = exchange;
+    client.begin(exchange);
   }
 }
 
@@ -81,14 +87,23 @@ function answer(exchange: HttpExchange): void {
   });
 }
 
+/** Answers with an error and returns false if the headers break the rules of HTTP or of this server. */
+function hasValidHeaders(exchange: HttpExchange): boolean {
+  const { rawHeaders, headers, httpVersion } = exchange.request;
+  // The parser has dropped the further headers, which later checks might need.
+  if (rawHeaders.length > 2 * MAX_HEADERS) exchange.fail(431, `ERR the request has more than ${MAX_HEADERS} headers`);
+  else if (httpVersion !== '1.1') return true;
+  else if (headers.host === undefined) exchange.fail(400, 'ERR the request has no Host header');
+  else if (headers.expect !== undefined && headers.expect.toLowerCase() !== '100-continue')
+    exchange.fail(417, 'ERR the only expectation that the server can meet is 100-continue');
+  else return true;
+  return false;
+}
+
 /** False: the request is refused, and the response says why. */
 function isAllowed(exchange: HttpExchange, route: Route): boolean {
   const { request, client } = exchange;
-  // The parser has dropped the further headers, which the checks below might need.
-  if (request.rawHeaders.length > 2 * MAX_HEADERS) {
-    exchange.fail(431, `ERR the request has more than ${MAX_HEADERS} headers`);
-    return false;
-  }
+  if (!hasValidHeaders(exchange)) return false;
   if (!route.methods.includes(request.method ?? '')) {
     exchange.response.setHeader('Allow', route.methods.join(', '));
     exchange.fail(405, `ERR the method must be ${route.methods.join(' or ')}`);
