@@ -154,15 +154,23 @@ export class Args {
 
   /** A copy in which argument i has another text (latin1). */
   replaced(i: number, text: string): Args {
-    const parts = Array.from({ length: this.count }, (_, k) =>
-      k === i ? Buffer.from(text, 'latin1') : this.buf.subarray(this.starts[k], this.ends[k]),
-    );
+    return this.rewritten((k) => (k === i ? text : null));
+  }
+
+  /** A copy with the texts (latin1) that `textOf` returns; null keeps the argument. It is asked twice, so that nothing is kept per argument. */
+  rewritten(textOf: (i: number) => string | null): Args {
     const copy = new Args(this.count);
-    copy.buf = Buffer.concat(parts);
     copy.count = this.count;
-    for (let k = 0, at = 0; k < parts.length; k++) {
-      copy.starts[k] = at;
-      copy.ends[k] = at += parts[k].length;
+    let bytes = 0;
+    for (let i = 0; i < this.count; i++) {
+      copy.starts[i] = bytes;
+      copy.ends[i] = bytes += textOf(i)?.length ?? this.length(i);
+    }
+    copy.buf = Buffer.allocUnsafe(bytes);
+    for (let i = 0; i < this.count; i++) {
+      const text = textOf(i);
+      if (text === null) this.buf.copy(copy.buf, copy.starts[i], this.starts[i], this.ends[i]);
+      else copy.buf.write(text, copy.starts[i], 'latin1');
     }
     return copy;
   }

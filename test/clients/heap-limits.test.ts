@@ -90,6 +90,24 @@ test.each<[string, () => Command, RegExp]>([
   expect(reply instanceof ReplyError && reply.message).toMatch(error);
 });
 
+test('the inputs of ZUNION have a limit, and those within it fit into the heap', async () => {
+  const client = await connect();
+  const union = (keys: number) => {
+    client.send(`*${keys + 2}\r\n$6\r\nZUNION\r\n$${`${keys}`.length}\r\n${keys}\r\n${'$1\r\nz\r\n'.repeat(keys)}`);
+    return client.nextReply();
+  };
+  expect(String(await union(100_000))).toMatch(/^-OOM the input keys/);
+  expect(String(await union(98_000))).toBe('*0\r\n');
+});
+
+test('the names of the keys of MIGRATE have a limit', async () => {
+  const client = await connect();
+  const [key] = names(1, 500_000);
+  await client.must('SET', key, 1);
+  const reply = await client.callRaw(['MIGRATE', '127.0.0.1', 1, '', 0, 100, 'KEYS', ...new Array(60).fill(key)]);
+  expect(String(reply)).toMatch(/^-OOM the keys/);
+});
+
 test('CLIENT LIST does not repeat one client without limit', async () => {
   const client = await connect();
   const ids = new Array(80_000).fill(await client.must('CLIENT', 'ID'));

@@ -1,5 +1,6 @@
 /** MIGRATE: checks the arguments and finds the keys. src/net/migrate moves them. */
 
+import { HEAP_SHARE } from '../../../native-free-shm/heap-budget.ts';
 import type { CommandContext } from '../../command-api/command-context.ts';
 import { ERR } from '../../command-api/errors.ts';
 import type { KeyMoveOrder } from '../../command-api/key-move.ts';
@@ -12,6 +13,9 @@ import type { ReplyWriter } from '../../resp/reply-writer.ts';
 const ONLY_KEY = 3;
 const FIRST_OPTION = 6;
 const DEFAULT_TIMEOUT_MS = 1000;
+/** Each key becomes a string and a buffer, which take about this much of the heap besides its bytes. */
+const KEY_HEAP_BYTES = 256;
+const TOO_MANY_KEYS = 'OOM the keys need more memory than the heap limit allows';
 const KEY_BESIDE_KEYS = 'ERR When using MIGRATE KEYS option, the key argument must be set to the empty string';
 
 /** The number of arguments that belong to option `at`. */
@@ -63,6 +67,8 @@ export function migrate(ctx: CommandContext, args: Args, reply: ReplyWriter): vo
   if (found.length === 0) return reply.simple('NOKEY');
   const refusal = refusalOf(ctx);
   if (refusal !== null) return reply.error(refusal);
+  if (found.reduce((sum, arg) => sum + args.length(arg) + KEY_HEAP_BYTES, 0) > HEAP_SHARE.request)
+    return reply.error(TOO_MANY_KEYS);
   const names = Array.from(found, (arg) => args.text(arg));
   const hasHistories = ctx.ks.slots !== null && ctx.versions!.rules !== null;
   const all = new Set(hasHistories ? names.flatMap((name) => withHistory(ctx, name)) : names);

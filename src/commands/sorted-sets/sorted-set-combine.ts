@@ -3,6 +3,7 @@
  * Inputs are sorted sets, or sets, whose members have the score 1.
  */
 
+import { HEAP_SHARE } from '../../../native-free-shm/heap-budget.ts';
 import type { CommandContext } from '../../command-api/command-context.ts';
 import { ERR } from '../../command-api/errors.ts';
 import { longArgument } from '../../command-api/integer-arguments.ts';
@@ -18,6 +19,11 @@ import { storeCollected } from './sorted-set-store.ts';
 /** `count` adds up the weights of the inputs that have the member, not its scores. */
 const AGGREGATE = { sum: 0, min: 1, max: 2, count: 3 } as const;
 export const OPERATION = { union: 0, inter: 1, diff: 2 } as const;
+
+/** An input takes up to 256 bytes of the heap. */
+const MAX_INPUTS = HEAP_SHARE.request / 256;
+const TOO_MANY_INPUTS = 'OOM the input keys need more memory than the heap limit allows';
+const POOLED_INPUTS = 1024;
 
 /** What distinguishes the commands of this file. */
 export interface CombineForm {
@@ -54,10 +60,11 @@ class Combination implements ElementVisitor {
     if (Number.isNaN(keys)) return false;
     if (keys < 1) return refuse(reply, `ERR at least 1 input key is needed for '${form.name}' command`);
     if (keys > args.count - first) return refuse(reply, ERR.SYNTAX);
+    if (keys > MAX_INPUTS && !ctx.isRecord) return refuse(reply, TOO_MANY_INPUTS);
     this.inputs = [];
     for (let i = 0; i < keys; i++) {
-      if (this.pool.length === i) this.pool.push(new CombineInput());
-      const input = this.pool[i];
+      if (this.pool.length === i && i < POOLED_INPUTS) this.pool.push(new CombineInput());
+      const input = i < POOLED_INPUTS ? this.pool[i] : new CombineInput();
       if (!input.open(ctx, first + i)) return refuse(reply, ERR.WRONGTYPE);
       this.inputs.push(input);
     }

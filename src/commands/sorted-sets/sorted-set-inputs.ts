@@ -7,6 +7,8 @@ import type { Keyspace } from '../../keyspace/keyspace.ts';
 
 /** The score of the members of a set. */
 const MEMBER_SCORE = 1;
+/** The inputs share one cursor, because it takes a kilobyte of the heap and only one input is visited at a time. */
+const cursor = new SetCursor();
 
 /** `element` gets one element after the other and returns false to stop. It may look members up with CombineInput.find only. */
 export interface ElementVisitor {
@@ -23,7 +25,6 @@ export class CombineInput {
   private root = 0;
   private encoding = 0;
   private type = TYPE_SORTED_SET;
-  private readonly cursor = new SetCursor();
 
   /** Looks up key argument `arg`; false: it is neither a set nor a sorted set. */
   open(ctx: CommandContext, arg: number): boolean {
@@ -61,7 +62,6 @@ export class CombineInput {
   }
 
   private visitMembers(visitor: ElementVisitor): void {
-    const { cursor } = this;
     for (let more = cursor.open(this.space.values.sets, this.root, this.encoding); more; more = cursor.next()) {
       if (!visitor.element(cursor.mBuf, cursor.mStart, cursor.mEnd, MEMBER_SCORE)) return;
     }

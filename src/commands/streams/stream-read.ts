@@ -8,7 +8,7 @@ import { typedRead } from '../../command-api/typed-entry.ts';
 import { StreamId } from '../../datatypes/stream-id.ts';
 import { STREAM_LAST_ID } from '../../datatypes/stream-value.ts';
 import { TYPE_STREAM } from '../../keyspace/entry.ts';
-import { Args } from '../../resp/args.ts';
+import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { WAITER_KIND } from '../../shard/waiter-queues.ts';
 import { mayWait, waitForKeys } from '../blocking/blocking.ts';
@@ -41,20 +41,8 @@ export function xread(ctx: CommandContext, args: Args, reply: ReplyWriter): void
 
 /** The arguments, with each `$` replaced by the last id of its stream. */
 function withIds(args: Args): Args {
-  const own = new Args(args.count);
   const firstId = request.firstKey + request.keys;
-  const parts: Buffer[] = [];
-  let at = 0;
-  for (let i = 0; i < args.count; i++) {
-    const isKept = i < firstId || lastOnly[i - firstId];
-    const bytes = isKept ? args.bytes(i) : Buffer.from(after[i - firstId].toString(), 'latin1');
-    parts.push(bytes);
-    own.starts[i] = at;
-    own.ends[i] = at += bytes.length;
-  }
-  own.buf = Buffer.concat(parts);
-  own.count = args.count;
-  return own;
+  return args.rewritten((i) => (i < firstId || lastOnly[i - firstId] ? null : after[i - firstId].toString()));
 }
 
 /** Does a stream in a held shard have new entries for a blocked client? */
