@@ -78,7 +78,7 @@ export class HttpClient implements ReplyTaker {
   /** Reserves `bytes` until the request is answered. Returns false, and disconnects the client, if that is too much. */
   reserve(exchange: HttpExchange, bytes: number): boolean {
     const { account } = this;
-    const isAnonymous = this.user === null && !this.server.users.isOpen;
+    const isAnonymous = !this.hasLoggedIn && !this.server.users.isOpen;
     const isTooMuch = isAnonymous && account.bytes + bytes > MAX_ANONYMOUS_WAITING_BYTES;
     if (this.socket.destroyed || isTooMuch || !account.reserve(bytes)) {
       this.disconnect();
@@ -125,6 +125,11 @@ export class HttpClient implements ReplyTaker {
   }
 
   // ---- the session
+
+  /** True if a request of this connection has ever had a user. */
+  get hasLoggedIn(): boolean {
+    return this.user !== null;
+  }
 
   get server(): ServerContext {
     return this.worker.server;

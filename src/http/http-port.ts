@@ -27,11 +27,15 @@ const CHECK_MS = 2000;
 const MAX_HEADER_BYTES = 16 * 1024;
 /** Node.js keeps two strings for each header, however short it is. */
 const MAX_HEADERS = 128;
+/** Node.js keeps the headers of an unfinished request, so a connection can take up to 64 KiB of the heap without a login. */
+const MAX_STRANGERS = HEAP_SHARE.request / (64 * 1024);
 
 export class HttpPort {
   private readonly worker: HttpWorker;
   private readonly server: Server<typeof HttpRequest>;
   private readonly clients = new Map<Socket, HttpClient>();
+  /** The connections that have not logged in, the oldest first. */
+  private readonly strangers = new Set<Socket>();
   private readonly budget = new HeapBudget(HEAP_SHARE.httpRequests);
 
   constructor(worker: HttpWorker) {
@@ -56,13 +60,24 @@ export class HttpPort {
     if (socket.destroyed) return;
     const client = new HttpClient(socket, this.worker, new HeapAccount(this.budget), answer);
     this.clients.set(socket, client);
+    this.addStranger(socket);
     socket.on('close', () => {
       this.clients.delete(socket);
+      this.strangers.delete(socket);
       client.close();
     });
     this.server.emit('connection', socket);
     // the HTTP server expects a socket that is being read
     socket.resume();
+  }
+
+  /** The oldest stranger makes room, because refusing the newest would let strangers lock out all users. */
+  private addStranger(socket: Socket): void {
+    this.strangers.add(socket);
+    if (this.strangers.size <= MAX_STRANGERS) return;
+    const [oldest] = this.strangers;
+    this.strangers.delete(oldest);
+    if (this.clients.get(oldest)?.hasLoggedIn === false) oldest.destroy();
   }
 
   /** Ends all connections. */
@@ -77,6 +92,7 @@ export class HttpPort {
     const exchange = new HttpExchange(request, response, client);
     request.holder = exchange;
     client.begin(exchange);
+    if (client.hasLoggedIn) this.strangers.delete(client.socket);
   }
 }
 

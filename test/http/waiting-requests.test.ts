@@ -1,6 +1,8 @@
 /** Requests that wait for an answer, and their bodies, cannot fill a small heap. */
+import { once } from 'node:events';
 import net from 'node:net';
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
+import { waitUntil } from '../server/wait-until.ts';
 import { type HttpServer, HttpServers } from './http-server.ts';
 
 const HEADERS = 'Host: localhost\r\nAuthorization: Bearer secret\r\n';
@@ -68,4 +70,20 @@ test('the rest of what closed strangers have sent at the same moment is not pars
   for (const socket of sockets) socket.write(requests);
   process.kill(server.process.pid, 'SIGCONT');
   await Promise.all(sockets.map((socket) => next(socket, 'close')));
+});
+
+test('when there are too many strangers, the oldest is closed, and no user', async () => {
+  const open = async (request: string): Promise<net.Socket> => {
+    const socket = net.connect(server.port, '127.0.0.1').on('error', () => {});
+    socket.write(request);
+    await once(socket, 'data');
+    return socket;
+  };
+  const unfinished = 'POST /healthz HTTP/1.1\r\nHost: a\r\nContent-Length: 5\r\n\r\n';
+  const user = await open(`GET /ping HTTP/1.1\r\n${HEADERS}\r\n`);
+  const oldest = await open(unfinished);
+  const others = await Promise.all(Array.from({ length: 400 }, () => open(unfinished)));
+  await waitUntil('the oldest is closed', () => oldest.destroyed);
+  expect(user.destroyed).toBe(false);
+  for (const socket of [user, ...others]) socket.destroy();
 });
