@@ -3,7 +3,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { CommandWords } from './command-frames.ts';
 import { readCredentials, readToken } from './credentials.ts';
 import { type HttpClient, TOO_MANY_CLIENTS } from './http-client.ts';
-import type { BodyHolder } from './http-request.ts';
+import type { BodyHolder } from './incoming-request.ts';
 import { type ReplyValue, readReplies } from './reply-values.ts';
 
 const JSON_TYPE = 'application/json';

@@ -15,8 +15,8 @@ import { findForeign, findUnproven } from './browser-guard.ts';
 import type { HttpWorker } from './command-connection.ts';
 import { HttpClient } from './http-client.ts';
 import { HttpExchange } from './http-exchange.ts';
-import { HttpRequest } from './http-request.ts';
 import { findRoute, type Route } from './http-routes.ts';
+import { IncomingRequest } from './incoming-request.ts';
 
 /** For a slow client: until its headers are here, and until the whole request is here. */
 const HEADERS_MS = 10_000;
@@ -32,7 +32,7 @@ const MAX_STRANGERS = HEAP_SHARE.request / (64 * 1024);
 
 export class HttpPort {
   private readonly worker: HttpWorker;
-  private readonly server: Server<typeof HttpRequest>;
+  private readonly server: Server<typeof IncomingRequest>;
   private readonly clients = new Map<Socket, HttpClient>();
   /** The connections that have not logged in, the oldest first. */
   private readonly strangers = new Set<Socket>();
@@ -44,7 +44,7 @@ export class HttpPort {
       {
         ...{ headersTimeout: HEADERS_MS, requestTimeout: REQUEST_MS, keepAliveTimeout: IDLE_MS },
         ...{ connectionsCheckingInterval: CHECK_MS, maxHeaderSize: MAX_HEADER_BYTES },
-        ...{ IncomingMessage: HttpRequest, requireHostHeader: false },
+        ...{ IncomingMessage: IncomingRequest, requireHostHeader: false },
       },
       (request, response) => this.onRequest(request, response),
     );
@@ -86,7 +86,7 @@ export class HttpPort {
     this.server.closeAllConnections();
   }
 
-  private onRequest(request: HttpRequest, response: ServerResponse): void {
+  private onRequest(request: IncomingRequest, response: ServerResponse): void {
     const client = this.clients.get(request.socket);
     if (client === undefined) return void response.destroy();
     const exchange = new HttpExchange(request, response, client);

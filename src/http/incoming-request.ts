@@ -7,7 +7,7 @@ export interface BodyHolder {
 }
 
 /** Node.js limits only the bytes that wait, but each chunk is an object on the heap, also if it has a single byte. */
-export class HttpRequest extends IncomingMessage {
+export class IncomingRequest extends IncomingMessage {
   holder: BodyHolder | null = null;
 
   override push(chunk: Buffer | null, encoding?: BufferEncoding): boolean {
