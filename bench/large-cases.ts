@@ -108,6 +108,7 @@ export const WITHOUT_CASE: Readonly<Record<string, string>> = {
   fcall_ro: ITS_SCRIPT,
   migrate: 'needs a second server: bench/migrate-pauses.ts',
   'restore-asking': 'has the handler of RESTORE',
+  trimslots: 'only a master or a file can send it',
   pfdebug: 'looks at one HyperLogLog, which has a bounded size',
   pfselftest: 'does the same work each time',
   auth: 'there is one user with one password',

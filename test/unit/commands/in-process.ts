@@ -105,8 +105,12 @@ class RecordingJournal {
     this.staged = [];
   }
   verbatim(db: number, buf: Buffer, start: number, end: number): void {
-    this.reader.read(buf, start, end, this.args);
-    const words = Array.from({ length: this.args.count }, (_, i) => this.args.text(i));
+    const { args } = this;
+    this.reader.read(buf, start, end, args);
+    // Args.text rejects long arguments, but a record can hold a value of any length.
+    const words = Array.from({ length: args.count }, (_, i) =>
+      args.buf.toString('latin1', args.starts[i], args.ends[i]),
+    );
     this.staged.push({ db, owed: 0, words });
   }
   command(db: number, argc: number): void {
