@@ -5,10 +5,12 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { RespClient } from './resp-client.ts';
-import { PROJECT_FOLDER, SKEIN } from './server-command.ts';
+import { PROJECT_FOLDER, SKEIN, serverUnderTest } from './server-command.ts';
 import { freePort, ServerGroup, type ServerProcess } from './server-process.ts';
 import { waitUntil } from './wait-until.ts';
 
+/** test/node-versions.ts names a Skein on another version of Node.js. */
+const command = serverUnderTest().kind === 'skein' ? serverUnderTest() : SKEIN;
 const servers = new ServerGroup();
 const folder = mkdtempSync(join(tmpdir(), 'skein-test-'));
 const modeOf = (name: string): number => statSync(join(folder, name)).mode & 0o777;
@@ -28,7 +30,7 @@ beforeAll(async () => {
     },
   };
   const skeinOptions = { workers: 1, shards: 1 };
-  server = await servers.start({ command: SKEIN, folder, config: '', options, skeinOptions, startsOver: true });
+  server = await servers.start({ command, folder, config: '', options, skeinOptions, startsOver: true });
   client = await RespClient.connect(join(folder, 'socket'));
   await client.must('AUTH', 'hunter1');
 });
@@ -69,7 +71,7 @@ test.each([
 
 test('a Raft member takes the rights of other users from the identity file of an earlier version', async () => {
   const member = await servers.start({
-    command: SKEIN,
+    command,
     skeinOptions: { workers: 1, shards: 1, raft: 'yes', 'raft-port': await freePort() },
   });
   const path = join(member.folder, 'raft', 'identity');
