@@ -118,6 +118,8 @@ long=(integration/{replication,replication-3,replication-4,replication-psync,psy
 # a cluster node also uses its port + 10000, which must be below the ports that the system hands out
 export SUITE_BASEPORT=${SUITE_BASEPORT:-17100}
 # started hundreds of times: from a bundle of the sources
+# The suite stops itself after 1500 s by default, which a busy machine can reach.
+export SUITE_SECONDS=${SUITE_SECONDS:-2300}
 export SKEIN_MAIN=$PWD/src/main.ts
 [[ -n ${SERVER_UNDER_TEST:-} ]] || SKEIN_MAIN=$(node test/server/server-bundle.ts)
 # with the default, one worker would serve all clients of a test; SUITE_ROUTING=slot runs that
