@@ -120,7 +120,7 @@ export class CommandContext {
   readonly admitted: Uint8Array;
   /** By shard: Int32 words of its header. SHARD.interest tells whether clients wait for keys or watch them. */
   headerWords: readonly Int32Array[] = [];
-  /** By shard: the SHARD_F64 words of its header. */
+  /** Holds the SHARD_F64 words of each header, indexed by shard. */
   headerTimes: readonly Float64Array[] = [];
   /** Is notified of changes; null: no client can wait, watch or subscribe (replay, tests). */
   listeners: ChangeListeners | null = null;

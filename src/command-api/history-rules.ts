@@ -45,7 +45,7 @@ export class HistoryRules {
     return longest === 0 || isHistoryKey(buf, start, end) || isSessionKey(buf, start, end) ? 0 : longest;
   }
 
-  /** For a key with a history: does it reach back to `atMs`? `setBackToMs` is the shard's word of that name. */
+  /** Tells whether the history of a key reaches back to `atMs`. `setBackToMs` is the shard's word of that name. */
   reaches(db: number, key: Buffer, atMs: number, nowMs: number, setBackToMs: number): boolean {
     return this.rules.some(({ keys, keepMs, sinceMs }) => {
       // A rule that seems to begin in the future was set before the clock went back.
