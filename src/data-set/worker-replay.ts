@@ -5,6 +5,7 @@
 
 import type { CommandTable } from '../command-api/command.ts';
 import type { Executor } from '../dispatch/executor.ts';
+import { HalfAppliedError } from '../dispatch/record-errors.ts';
 import { systemFiles } from '../env/files.ts';
 import type { Host } from '../env/host.ts';
 import type { LoadShare, SyncLoadRequest } from '../messages/sync-messages.ts';
@@ -114,6 +115,8 @@ export class WorkerLoader {
     } catch (error) {
       if (!isDataError(error)) this.parts.fail(error);
       this.parts.send({ kind: 'load-failed', message: error.message });
+      // The latch of a half-changed shard stays taken, so this thread must not return to its event loop. The message arrives before its end.
+      if (error.cause instanceof HalfAppliedError) this.parts.host.exit(1, error.message);
       return;
     }
     if (this.jobs.length === 0) return;

@@ -2,7 +2,7 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { afterEach, expect, test } from 'vitest';
 import { LPUSH_NOT_RECORDED, SADD_FAILS_HALFWAY, skeinCheck } from '../faults/bad-records.ts';
-import { planted } from '../faults/planted-server.ts';
+import { type Plant, planted } from '../faults/planted-server.ts';
 import { ask } from '../raft/raft-group.ts';
 import type { Command } from '../server/resp-client.ts';
 import { ServerGroup, ServerProcess } from '../server/server-process.ts';
@@ -14,6 +14,22 @@ afterEach(() => servers.removeAll());
 const SETTINGS = {
   options: { appendonly: 'yes', appendfilename: 'own.aof', 'enable-debug-command': 'yes', databases: 20 },
   skeinOptions: { workers: 1, shards: 2 },
+};
+
+/** On a busy machine, the worker's periodic tasks run before the acceptor has heard of the failure. */
+const SLOW_ACCEPTOR: Plant = {
+  file: 'src/data-set/load-requests.ts',
+  text: 'let commands = 0;',
+  replacement: `let commands = 0;
+    await new Promise(setImmediate);
+    queueMicrotask(() => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1000));`,
+};
+
+/** The error of that check may or may not overtake the worker's last message, so the plant prints it at once. */
+const LOUD_LATCH_CHECK: Plant = {
+  file: 'src/net/worker-thread.ts',
+  text: 'this.access.mustHoldNothing();',
+  replacement: `try { this.access.mustHoldNothing(); } catch (error) { this.host.print('SKEIN BUG: ' + error); throw error; }`,
 };
 
 async function runAll(server: ServerProcess, commands: Command[]): Promise<void> {
@@ -74,7 +90,7 @@ test('a start names the record, --replay finds it, and --fix skips only that', a
 });
 
 test('a record that fails in the middle of its change is named, and skipped as a whole', async () => {
-  const faulty = { ...SETTINGS, ...planted([SADD_FAILS_HALFWAY]) };
+  const faulty = { ...SETTINGS, ...planted([SADD_FAILS_HALFWAY, SLOW_ACCEPTOR, LOUD_LATCH_CHECK]) };
   const server = await servers.start(faulty);
   const { folder } = server;
   await runAll(server, [
@@ -87,6 +103,7 @@ test('a record that fails in the middle of its change is named, and skipped as a
   const refused = servers.add(await ServerProcess.spawn({ ...faulty, folder }));
   expect((await refused.exit()).code).toBe(1);
   expect(refused.log()).toContain(`${reason}. skein check --replay`);
+  expect(refused.log()).not.toContain('SKEIN BUG');
   const fix = await skeinCheck(['--fix', '--yes', folder], '', faulty);
   expect(fix).toMatchObject({ status: 0, text: expect.stringContaining(reason) });
   const fixed = await servers.start({ ...faulty, folder });
