@@ -25,6 +25,8 @@ export const HEAP_SHARE = {
   /** What one command or one HTTP body needs while it runs. */
   request: heapBytes / 4,
   httpRequests: heapBytes / 32,
+  /** Waiting HTTP requests of clients that have not logged in. They must not use up the share of those that have. */
+  anonymousHttpRequests: heapBytes / 64,
   users: heapBytes / 16,
   /** A script may fill the heap up to here, counting all that is on it. Its largest table or string can exist twice for a moment. */
   scripts: heapBytes * 0.4,
@@ -46,7 +48,7 @@ export class HeapBudget {
 /** What one client has reserved of a budget. It can get at most half. */
 export class HeapAccount {
   bytes = 0;
-  private readonly budget: HeapBudget;
+  private budget: HeapBudget;
 
   constructor(budget: HeapBudget) {
     this.budget = budget;
@@ -61,6 +63,13 @@ export class HeapAccount {
     this.bytes = own;
     budget.usedBytes += bytes;
     return true;
+  }
+
+  /** Takes what is reserved to another budget, even if that is full: the memory is in use already. */
+  moveTo(budget: HeapBudget): void {
+    this.budget.usedBytes -= this.bytes;
+    budget.usedBytes += this.bytes;
+    this.budget = budget;
   }
 
   release(bytes: number): void {

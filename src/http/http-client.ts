@@ -7,7 +7,7 @@
 
 import type { Socket } from 'node:net';
 import Denque from 'denque';
-import type { HeapAccount } from '../../native-free-shm/heap-budget.ts';
+import { HeapAccount, type HeapBudget } from '../../native-free-shm/heap-budget.ts';
 import type { User } from '../acl/user.ts';
 import { authenticate, WRONG_PASSWORD } from '../command-api/authentication.ts';
 import { REPLY_MODE } from '../command-api/reply-mode.ts';
@@ -32,6 +32,12 @@ type ParsedSocket = Socket & { parser?: { onIncoming: () => number } | null };
 export const NO_PASSWORD = 'NOAUTH Authentication required.';
 export const TOO_MANY_CLIENTS = 'ERR max number of clients reached';
 
+/** The heap memory for waiting requests, before and after the login. */
+export interface RequestBudgets {
+  readonly anonymous: HeapBudget;
+  readonly users: HeapBudget;
+}
+
 export class HttpClient implements ReplyTaker {
   readonly socket: Socket;
   private readonly worker: HttpWorker;
@@ -49,11 +55,13 @@ export class HttpClient implements ReplyTaker {
   private waiting: Denque<HttpExchange> | null = null;
   /** The heap memory of the waiting requests. */
   private readonly account: HeapAccount;
+  private readonly budgets: RequestBudgets;
   private readonly answer: (exchange: HttpExchange) => void;
 
   /** `answer` gets the requests. Each must end with a call of `finish`. */
-  constructor(socket: Socket, worker: HttpWorker, account: HeapAccount, answer: (exchange: HttpExchange) => void) {
-    this.account = account;
+  constructor(socket: Socket, worker: HttpWorker, budgets: RequestBudgets, answer: (exchange: HttpExchange) => void) {
+    this.account = new HeapAccount(budgets.anonymous);
+    this.budgets = budgets;
     this.socket = socket;
     this.worker = worker;
     this.answer = answer;
@@ -79,6 +87,7 @@ export class HttpClient implements ReplyTaker {
   reserve(exchange: HttpExchange, bytes: number): boolean {
     const { account } = this;
     const isAnonymous = !this.hasLoggedIn && !this.server.users.isOpen;
+    if (!isAnonymous) account.moveTo(this.budgets.users);
     const isTooMuch = isAnonymous && account.bytes + bytes > MAX_ANONYMOUS_WAITING_BYTES;
     if (this.socket.destroyed || isTooMuch || !account.reserve(bytes)) {
       this.disconnect();

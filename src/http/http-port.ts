@@ -7,7 +7,7 @@
  */
 import { createServer, type Server, type ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
-import { HEAP_SHARE, HeapAccount, HeapBudget } from '../../native-free-shm/heap-budget.ts';
+import { HEAP_SHARE, HeapBudget } from '../../native-free-shm/heap-budget.ts';
 import { mayRun } from '../command-api/permission.ts';
 import type { Session } from '../command-api/session.ts';
 import { Args } from '../resp/args.ts';
@@ -36,7 +36,10 @@ export class HttpPort {
   private readonly clients = new Map<Socket, HttpClient>();
   /** The connections that have not logged in, the oldest first. */
   private readonly strangers = new Set<Socket>();
-  private readonly budget = new HeapBudget(HEAP_SHARE.httpRequests);
+  private readonly budgets = {
+    anonymous: new HeapBudget(HEAP_SHARE.anonymousHttpRequests),
+    users: new HeapBudget(HEAP_SHARE.httpRequests),
+  };
 
   constructor(worker: HttpWorker) {
     this.worker = worker;
@@ -58,7 +61,7 @@ export class HttpPort {
   /** Serves a new, paused connection. */
   adopt(socket: Socket): void {
     if (socket.destroyed) return;
-    const client = new HttpClient(socket, this.worker, new HeapAccount(this.budget), answer);
+    const client = new HttpClient(socket, this.worker, this.budgets, answer);
     this.clients.set(socket, client);
     this.addStranger(socket);
     socket.on('close', () => {
