@@ -2,14 +2,14 @@
  * The server in some twenty files instead of hundreds: each thread loads most of its modules, one by one, and that is most of what a start costs.
  *
  * `npm run build` writes it into dist/, which the package ships; tests and Redis's suite start a bundle of their own, made the same way
- * (test/server/server-bundle.ts). Modules keep their place relative to each other: a thread's entry is found from the chunk that starts it.
- * Beside each file lies its source map, by which crash reports name the sources (src/threads/source-places.ts).
+ * (test/support/server-bundle.ts). Modules keep their place relative to each other: a thread's entry is found from the chunk that starts it.
+ * Beside each file lies its source map, by which crash reports name the sources (src/server/threads/source-places.ts).
  */
 import { mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { type Plugin, rolldown } from 'rolldown';
-import { buildPage } from './src/dashboard/page-build.ts';
 import { packageTypes } from './src/embedded/package-types.ts';
+import { buildPage } from './src/features/http/dashboard/page-build.ts';
 
 const PROJECT = import.meta.dirname;
 /**
@@ -51,7 +51,7 @@ export interface BuiltFile {
 /** The files of the bundle, in the same order for the same sources. */
 export async function bundle(): Promise<BuiltFile[]> {
   const server = await Promise.all(ENTRIES.map(bundleEntries));
-  const page = (await buildPage()).map(({ name, text }) => ({ name: `src/dashboard/page/${name}`, text }));
+  const page = (await buildPage()).map(({ name, text }) => ({ name: `dashboard/${name}`, text }));
   return [...server.flat(), ...page];
 }
 
@@ -71,7 +71,7 @@ async function bundleEntries(entries: readonly string[]): Promise<BuiltFile[]> {
     format: 'esm',
     entryFileNames: '[name].js',
     // modules name the threads' entries from where they lie themselves
-    chunkFileNames: 'src/net/[name]-[hash].js',
+    chunkFileNames: 'src/server/[name]-[hash].js',
     sourcemap: true,
     sourcemapExcludeSources: true,
     // the names stay, for crash reports

@@ -1,29 +1,29 @@
 import { defineConfig } from 'vitest/config';
-import { LongestFirst } from './test/longest-first.ts';
+import { LongestFirst } from './test/support/longest-first.ts';
 
 /**
  * Tests of parts, within one process. Not those that ask a stock server: to start it takes a process that has not reserved as much memory
  * as the tests before it have.
  */
-const PARTS = 'test/{tidy,native-free-shm,unit}/**/!(*stock*).test.ts';
+const PARTS = 'test/{tidy,unit}/**/!(*stock*).test.ts';
 
 /** Tests with servers that `npm test` runs before a commit: some of each kind, all of them short. */
 const QUICK = [
-  'test/applications/queue-patterns.test.ts',
-  'test/checkers/{linearizability,list-append}.test.ts',
-  'test/clients/{blocking,ioredis,pubsub,scripts,transaction-limits}.test.ts',
+  'test/e2e/applications/queue-patterns.test.ts',
+  'test/e2e/checkers/{linearizability,list-append}.test.ts',
+  'test/e2e/clients/{blocking,ioredis,pubsub,scripts,transaction-limits}.test.ts',
   'test/compat/{command-metadata,old-files,script-numbers,script-replies,states-go-round}.test.ts',
-  'test/crash/damaged-files.test.ts',
-  'test/differential/generated-commands.test.ts',
-  'test/http/rest-commands.test.ts',
-  'test/server/process-start.test.ts',
+  'test/e2e/crash/damaged-files.test.ts',
+  'test/e2e/differential/generated-commands.test.ts',
+  'test/e2e/http/rest-commands.test.ts',
+  'test/e2e/server/process-start.test.ts',
 ];
 
 /** Tests that measure time of processors: nothing else runs beside them. */
-const ALONE = 'test/alone/**/*.test.ts';
+const ALONE = 'test/e2e/alone/**/*.test.ts';
 
 /** Crash tests are in both projects. */
-const TALLY = 'test/crash/tally-total.ts';
+const TALLY = 'test/e2e/crash/tally-total.ts';
 
 const common = {
   // Vite's module runner wraps every binding access and makes hot code about twice as slow; nothing is mocked by its loader
@@ -31,7 +31,7 @@ const common = {
   // Where large memory was freed the C library gives such from its heap from then on, and zeroes it: each test that makes a world of
   // its own would wait 10 ms for that.
   env: { GLIBC_TUNABLES: 'glibc.malloc.mmap_threshold=1048576' },
-  setupFiles: ['test/property-seed.ts'],
+  setupFiles: ['test/support/property-seed.ts'],
   // planted faults are compiled by what Node.js itself strips types with, which it calls experimental
   execArgv: ['--disable-warning=ExperimentalWarning'],
   pool: 'forks' as const,
@@ -52,11 +52,11 @@ export default defineConfig({
           name: 'servers',
           include: ['test/**/*.test.ts'],
           exclude: [PARTS, ALONE, ...QUICK],
-          globalSetup: [TALLY, 'test/server/server-bundle.ts'],
+          globalSetup: [TALLY, 'test/support/server-bundle.ts'],
         },
       },
       {
-        test: { ...common, name: 'quick', include: QUICK, globalSetup: [TALLY, 'test/server/server-bundle.ts'] },
+        test: { ...common, name: 'quick', include: QUICK, globalSetup: [TALLY, 'test/support/server-bundle.ts'] },
       },
       {
         test: {
@@ -65,7 +65,7 @@ export default defineConfig({
           include: [ALONE],
           maxWorkers: 1,
           sequence: { groupOrder: 1 },
-          globalSetup: ['test/server/server-bundle.ts'],
+          globalSetup: ['test/support/server-bundle.ts'],
         },
       },
       // they share the modules of their processes

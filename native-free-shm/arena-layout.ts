@@ -1,5 +1,5 @@
 /**
- * Offsets and bit fields of an arena's shared memory. layout-doc.ts prints the tables into LAYOUT.md.
+ * Offsets and bit fields of an arena's shared memory. layout-doc.ts prints the tables into docs/internals/memory-layout.md.
  *
  *   handle (int32)   | segment: 6 bits | 16-byte granule inside the segment: 26 bits |      0 = null
  *   page number      handle >>> 8                                                            4 KiB pages, 24 bits

@@ -1,7 +1,7 @@
 /**
  * Small copies and comparisons between Buffers in shared or private memory.
  *
- * On Node 24 (bench/micro-table.ts) Buffer.copy and Buffer.compare cost about 40 and 110 ns for any length, an unrolled loop 0.8 ns
+ * On Node 24 (bench/micro/micro-table.ts) Buffer.copy and Buffer.compare cost about 40 and 110 ns for any length, an unrolled loop 0.8 ns
  * per byte. Creating a view or subarray costs 20 to 48 ns, so these functions create none.
  */
 

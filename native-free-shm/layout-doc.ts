@@ -1,5 +1,5 @@
 /**
- * Writes LAYOUT.md from the offset tables in this folder: `npx node native-free-shm/layout-doc.ts > LAYOUT.md`. layout-doc.test.ts compares
+ * Writes docs/internals/memory-layout.md from the offset tables in this folder: `npx node native-free-shm/layout-doc.ts > docs/internals/memory-layout.md`. layout-doc.test.ts compares
  * the file with this output.
  */
 import { Arena, createArenaMemory } from './arena.ts';
@@ -88,11 +88,11 @@ function budgetTable(): string {
   ].join('\n');
 }
 
-/** The whole text of LAYOUT.md. */
+/** The whole text of docs/internals/memory-layout.md. */
 export function layoutDocument(): string {
   return `# Layout of shared memory
 
-Version ${LAYOUT_VERSION}. Written by \`npx node native-free-shm/layout-doc.ts > LAYOUT.md\` from the tables in the code; a test
+Version ${LAYOUT_VERSION}. Written by \`npx node native-free-shm/layout-doc.ts > docs/internals/memory-layout.md\` from the tables in the code; a test
 compares them. All numbers are little endian. A word is an int32.
 
 ## Bytes per key
@@ -138,7 +138,7 @@ ${sizeClassTable()}
 | 0 | hash | HalfSipHash-1-3 of the key |
 | 1 | meta | bits 0..23 bytes of the key; bit 28: the key starts at byte ${ENTRY_HEADER_BYTES_WITH_DEADLINE} instead of ${ENTRY_HEADER_BYTES} |
 
-The rest of an entry belongs to its user; for keys see src/keyspace/entry.ts.
+The rest of an entry belongs to its user; for keys see src/storage/keyspace/entry.ts.
 
 ## Hash table
 
@@ -171,14 +171,14 @@ element of a child, then 50 child handles, then 50 numbers of elements below.
 ## Other areas
 
 Latch, latch priority, doorbell, ring, heartbeats and counters: see the comment at the top of the file of that name in native-free-shm.
-Change table of a shard, 256 KiB of float64 journal positions by key hash, written only while replies can be held: src/journal/change-table.ts.
-Versions of a shard, 512 KiB of float64 counters by key hash, written only after OBJECT VERSION: src/shard/shard-versions.ts.
+Change table of a shard, 256 KiB of float64 journal positions by key hash, written only while replies can be held: src/storage/journal/change-table.ts.
+Versions of a shard, 512 KiB of float64 counters by key hash, written only after OBJECT VERSION: src/storage/shard/shard-versions.ts.
 Old blocks for the snapshots of connections, in the store of the copy-on-write snapshot: native-free-shm/block-versions.ts.
-In cluster mode, owners and holds of the slots: src/shard/slot-table.ts; hidden slots: src/shard/hidden-slots.ts; messages for other nodes: src/pubsub/bus-messages.ts; figures of the bus: src/cluster/bus-status.ts.
-Marks of the replication stream: src/replication/stream-marks.ts.
-The link of a replica to its master: src/replication/link-state.ts. Each database has a hidden twin, into which a replica loads: src/keyspace/keyspace.ts.
-Shard header and roots: src/shard/shared-memory.ts.
-With Raft, the region of each shard, and mode, status and read tickets of each region: src/raft/raft-memory.ts. The bytes of a round: src/raft/data-round.ts.
+In cluster mode, owners and holds of the slots: src/features/cluster/redirects/slot-table.ts; hidden slots: src/storage/shard/hidden-slots.ts; messages for other nodes: src/features/cluster/bus-messages.ts; figures of the bus: src/features/cluster/bus-status.ts.
+Marks of the replication stream: src/storage/backlog/stream-marks.ts.
+The link of a replica to its master: src/storage/backlog/link-state.ts. Each database has a hidden twin, into which a replica loads: src/storage/keyspace/keyspace.ts.
+Shard header and roots: src/storage/shard/shared-memory.ts.
+With Raft, the region of each shard, and mode, status and read tickets of each region: src/features/raft/raft-memory.ts. The bytes of a round: src/features/raft/data-round.ts.
 `;
 }
 

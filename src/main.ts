@@ -22,11 +22,11 @@ if (process.argv[2] === 'check') {
   process.exit(runCheck(process.argv.slice(3)));
 }
 if (process.argv[2] === 'cli') {
-  const { runCli } = await import('./cli/run-cli.ts');
+  const { runCli } = await import('./tools/cli/run-cli.ts');
   process.exit(await runCli(process.argv.slice(3)));
 }
 if (process.argv[2] === 'tune') {
-  const { runTune } = await import('./tune/run-tune.ts');
+  const { runTune } = await import('./tools/tune/run-tune.ts');
   process.exit(await runTune(process.argv.slice(3), import.meta.filename));
 }
 const { hugePagesOnRequest } = await import('./env/huge-pages.ts');

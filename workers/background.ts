@@ -1,3 +1,3 @@
-/** The background thread: each exported function is a task (src/messages/background-tasks.ts). */
-export { runSave, runSync } from '../src/data-set/background-save.ts';
-export { warmUpSnapshots } from '../src/data-set/snapshot-warm-up.ts';
+/** The background thread: each exported function is a task (src/server/threads/background-tasks.ts). */
+export { runSave, runSync } from '../src/server/persistence/background-save.ts';
+export { warmUpSnapshots } from '../src/server/persistence/snapshot-warm-up.ts';

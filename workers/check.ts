@@ -1,2 +1,2 @@
 /** Not a thread: the program `skein check`. */
-export { runCheck } from '../src/data-set/check-command.ts';
+export { runCheck } from '../src/tools/check/check-command.ts';

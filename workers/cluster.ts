@@ -1,6 +1,6 @@
-/** The cluster thread: the bus of a Redis Cluster. See src/net/cluster/cluster-thread.ts. */
+/** The cluster thread: the bus of a Redis Cluster. See src/features/cluster/node/cluster-thread.ts. */
 import { parentPort, workerData } from 'node:worker_threads';
-import { ClusterThread } from '../src/net/cluster/cluster-thread.ts';
-import type { ClusterThreadData } from '../src/net/cluster/cluster-thread-messages.ts';
+import { ClusterThread } from '../src/features/cluster/node/cluster-thread.ts';
+import type { ClusterThreadData } from '../src/features/cluster/node/cluster-thread-messages.ts';
 
 new ClusterThread(workerData as ClusterThreadData, parentPort!).open();

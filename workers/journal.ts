@@ -4,11 +4,11 @@
  */
 import { parentPort, workerData } from 'node:worker_threads';
 import { Doorbell } from '../native-free-shm/doorbell.ts';
-import { LatencyEvents } from '../src/admin/latency-events.ts';
+import { LatencyEvents } from '../src/engine/stats/latency-events.ts';
 import { systemClock } from '../src/env/clock.ts';
 import { systemFiles } from '../src/env/files.ts';
-import { Committer } from '../src/journal/committer.ts';
-import { GLOBAL, type JournalMemory } from '../src/journal/journal-memory.ts';
+import { Committer } from '../src/storage/journal/committer.ts';
+import { GLOBAL, type JournalMemory } from '../src/storage/journal/journal-memory.ts';
 
 export interface JournalThreadData {
   journal: JournalMemory;

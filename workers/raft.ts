@@ -1,6 +1,6 @@
-/** The Raft thread: logs, elections and links of all regions. See src/net/raft/node/raft-thread.ts. */
+/** The Raft thread: logs, elections and links of all regions. See src/features/raft/node/raft-thread.ts. */
 import { parentPort, workerData } from 'node:worker_threads';
-import { RaftThread } from '../src/net/raft/node/raft-thread.ts';
-import type { RaftThreadData } from '../src/net/raft/node/raft-thread-messages.ts';
+import { RaftThread } from '../src/features/raft/node/raft-thread.ts';
+import type { RaftThreadData } from '../src/features/raft/node/raft-thread-messages.ts';
 
 new RaftThread(workerData as RaftThreadData, parentPort!).answerRequests();

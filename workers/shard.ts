@@ -1,13 +1,13 @@
-/** A worker thread: connections and commands. See src/net/worker-thread.ts. */
+/** A worker thread: connections and commands. See src/server/worker/worker-thread.ts. */
 import { enableCompileCache } from 'node:module';
 import { parentPort, receiveMessageOnPort } from 'node:worker_threads';
 import { processHost } from '../src/env/host.ts';
 import { findModulesByPath } from '../src/env/source-modules.ts';
-import type { ThreadStart } from '../src/messages/thread-messages.ts';
+import type { ThreadStart } from '../src/server/threads/thread-messages.ts';
 
 if (process.env['NODE_DISABLE_COMPILE_CACHE'] === undefined) enableCompileCache();
 findModulesByPath(import.meta.filename);
-const { WorkerThread } = await import('../src/net/worker-thread.ts');
+const { WorkerThread } = await import('../src/server/worker/worker-thread.ts');
 const port = parentPort!;
 const takeMessage = () => receiveMessageOnPort(port)?.message;
 // the thread starts before the shared memory exists; the message waits if it comes first

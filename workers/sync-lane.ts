@@ -1,8 +1,8 @@
 /** A sync lane: runs one fsync at a time, so that a group commit can sync several files in parallel. */
 import { workerData } from 'node:worker_threads';
 import { systemFiles } from '../src/env/files.ts';
-import type { JournalMemory } from '../src/journal/journal-memory.ts';
-import { runLane } from '../src/journal/sync-lanes.ts';
+import type { JournalMemory } from '../src/storage/journal/journal-memory.ts';
+import { runLane } from '../src/storage/journal/sync-lanes.ts';
 
 export interface SyncLaneData {
   journal: JournalMemory;

@@ -1,9 +1,12 @@
 /** All commands of the server, from the tables of their families. */
 
-import { CommandTable } from '../command-api/command.ts';
+import { CommandTable } from '../engine/api/command.ts';
+import { CLUSTER_COMMANDS } from '../features/cluster/commands/cluster-commands.ts';
+import { SENTINEL_COMMANDS } from '../features/raft/commands/sentinel-commands.ts';
+import { FEED_COMMANDS } from '../features/replication/feed/feed-commands.ts';
+import { REPLICATION_COMMANDS } from '../features/replication/replication-commands.ts';
 import { BITMAP_COMMANDS } from './bitmaps/bitmap-commands.ts';
 import { BLOCKING_COMMANDS } from './blocking/blocking-commands.ts';
-import { CLUSTER_COMMANDS } from './cluster/cluster-commands.ts';
 import { ACL_COMMANDS } from './connection/acl-commands.ts';
 import { CONNECTION_COMMANDS } from './connection/connection-commands.ts';
 import { TRANSACTION_COMMANDS } from './connection/transaction-commands.ts';
@@ -16,20 +19,17 @@ import { HASH_COMMANDS } from './hashes/hash-commands.ts';
 import { HYPER_LOG_LOG_COMMANDS } from './hyperloglogs/hyper-log-log-commands.ts';
 import { LIST_COMMANDS } from './lists/list-commands.ts';
 import { PUBSUB_COMMANDS } from './pubsub/pubsub-commands.ts';
-import { SENTINEL_COMMANDS } from './raft/sentinel-commands.ts';
 import { SCRIPT_COMMANDS } from './scripting/script-commands.ts';
 import { DEBUG_COMMANDS } from './server/debug-commands.ts';
-import { FEED_COMMANDS } from './server/feed-commands.ts';
 import { LATENCY_COMMANDS } from './server/latency-commands.ts';
 import { MODULE_COMMANDS } from './server/module-commands.ts';
-import { REPLICATION_COMMANDS } from './server/replication-commands.ts';
 import { SERVER_COMMANDS } from './server/server-commands.ts';
 import { SET_COMMANDS } from './sets/set-commands.ts';
 import { SORTED_SET_COMMANDS } from './sorted-sets/sorted-set-commands.ts';
 import { STREAM_COMMANDS } from './streams/stream-commands.ts';
 import { STRING_COMMANDS } from './strings/string-commands.ts';
 
-export { Command, REACH } from '../command-api/command.ts';
+export { Command, REACH } from '../engine/api/command.ts';
 
 /** Each thread has one. A server with renamed commands (rename-command) has a copy. */
 export const COMMANDS = new CommandTable([

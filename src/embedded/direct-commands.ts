@@ -1,10 +1,10 @@
 /** Runs commands on the data without a client: no gate, no user, no pause. Journals, WATCH and key events see them like all others. */
 import { COMMANDS } from '../commands/command-table.ts';
-import { DONE } from '../dispatch/executor.ts';
+import { DONE } from '../engine/dispatch/executor.ts';
 import { nextIteration } from '../env/pauses.ts';
-import type { WorkerThread } from '../net/worker-thread.ts';
 import { Args } from '../resp/args.ts';
-import { PROCESS_BITS, STATE } from '../shard/shared-memory.ts';
+import type { WorkerThread } from '../server/worker/worker-thread.ts';
+import { PROCESS_BITS, STATE } from '../storage/shard/shared-memory.ts';
 
 const MINUS = 45;
 

@@ -7,8 +7,8 @@
  *                    WorkerThread
  */
 import { giveBackPages } from '../../native-free-shm/shared-bytes.ts';
-import { Acceptor } from '../net/acceptor.ts';
-import type { WorkerThread } from '../net/worker-thread.ts';
+import { Acceptor } from '../server/main/acceptor.ts';
+import type { WorkerThread } from '../server/worker/worker-thread.ts';
 import { directCommand, runDirectly } from './direct-commands.ts';
 import { EmbeddedHost } from './embedded-host.ts';
 import { KeptKeys, keepKeys, putKeys } from './kept-keys.ts';

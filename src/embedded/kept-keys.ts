@@ -4,11 +4,12 @@
  *   bytes    RESTORE | key | lifetime | value | key | lifetime | value | …       value: as DUMP returns it
  *   places   for each key its database, and where its three parts begin; one more place for the end
  */
-import { NO_DEADLINE } from '../keyspace/entry.ts';
-import { payloadOf } from '../keyspace/rdb-payload.ts';
-import type { WorkerThread } from '../net/worker-thread.ts';
+
 import { Args } from '../resp/args.ts';
-import { underAllLatchesSoon } from '../threads/all-latches.ts';
+import { underAllLatchesSoon } from '../server/threads/all-latches.ts';
+import type { WorkerThread } from '../server/worker/worker-thread.ts';
+import { NO_DEADLINE } from '../storage/keyspace/entry.ts';
+import { payloadOf } from '../storage/keyspace/rdb-payload.ts';
 import { type DirectCommand, directCommand, runDirectly } from './direct-commands.ts';
 import type { ServerSnapshot } from './program-api.ts';
 

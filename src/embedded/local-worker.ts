@@ -1,8 +1,8 @@
 /** A worker in the acceptor's thread. Messages between the two are handed over as they are, in order, when the running function has returned. */
 import type { Host } from '../env/host.ts';
-import type { AcceptorLink, FromWorker, ThreadStart, ToWorker } from '../messages/thread-messages.ts';
-import { WorkerThread } from '../net/worker-thread.ts';
-import type { WorkerLink } from '../threads/supervisor.ts';
+import type { WorkerLink } from '../server/threads/supervisor.ts';
+import type { AcceptorLink, FromWorker, ThreadStart, ToWorker } from '../server/threads/thread-messages.ts';
+import { WorkerThread } from '../server/worker/worker-thread.ts';
 
 function ignore(): void {}
 

@@ -1,6 +1,6 @@
 /** The API of the package redis-memory-server 0.17, with a server in this process in place of a downloaded program. */
-import { parseCommandLine } from '../admin/settings-parser.ts';
-import { fromByteString, splitWords } from '../admin/settings-words.ts';
+import { parseCommandLine } from '../config/settings-parser.ts';
+import { fromByteString, splitWords } from '../config/settings-words.ts';
 import { createServer } from './embedded-server.ts';
 import type { RedisInstance, RedisMemoryServerOptions, SkeinServer } from './program-api.ts';
 import type { ServerSettings } from './server-settings.ts';

@@ -1,6 +1,6 @@
 /** The clock of an embedded server, for tests. */
 import { nextIteration } from '../env/pauses.ts';
-import type { WorkerThread } from '../net/worker-thread.ts';
+import type { WorkerThread } from '../server/worker/worker-thread.ts';
 import type { EmbeddedHost } from './embedded-host.ts';
 import type { ServerClock } from './program-api.ts';
 

@@ -2,11 +2,11 @@
 import { mkdirSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
-import { missingFeatureOf, type Setting, valueWords } from '../admin/setting.ts';
-import { type ParseContext, Refusal, type SettingValue } from '../admin/settings-codec.ts';
-import type { LoadedSettings } from '../admin/settings-parser.ts';
-import { SETTINGS, type SettingName, settingByName } from '../admin/settings-table.ts';
-import { fromByteString, toByteString } from '../admin/settings-words.ts';
+import { missingFeatureOf, type Setting, valueWords } from '../config/setting.ts';
+import { type ParseContext, Refusal, type SettingValue } from '../config/settings-codec.ts';
+import type { LoadedSettings } from '../config/settings-parser.ts';
+import { SETTINGS, type SettingName, settingByName } from '../config/settings-table.ts';
+import { fromByteString, toByteString } from '../config/settings-words.ts';
 import { realDirectory } from '../env/files.ts';
 import { randomHex } from '../env/random.ts';
 import type { ServerSettings } from './server-settings.ts';

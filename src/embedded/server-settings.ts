@@ -1,5 +1,5 @@
 /**
- * The settings of skein.conf, as options of createServer. Generated from src/admin/settings-*.ts (settings-types.ts): do not edit.
+ * The settings of skein.conf, as options of createServer. Generated from src/config/settings-*.ts (settings-types.ts): do not edit.
  *
  * Sizes take a unit: '64mb'. A setting that a file can have several times takes an array.
  */

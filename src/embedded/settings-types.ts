@@ -2,10 +2,10 @@
  * Writes the type of createServer's options from the settings table: `npx node src/embedded/settings-types.ts > src/embedded/server-settings.ts`.
  * A test checks that the committed file is up to date.
  */
-import type { Setting } from '../admin/setting.ts';
-import { EnumCodec, IntegerCodec, YesNoCodec } from '../admin/settings-codec.ts';
-import { SETTING_THEMES, type SettingName } from '../admin/settings-table.ts';
-import { fromByteString } from '../admin/settings-words.ts';
+import type { Setting } from '../config/setting.ts';
+import { EnumCodec, IntegerCodec, YesNoCodec } from '../config/settings-codec.ts';
+import { SETTING_THEMES, type SettingName } from '../config/settings-table.ts';
+import { fromByteString } from '../config/settings-words.ts';
 import { isForRaft, settingsOf, WITHOUT_MEANING } from './server-options.ts';
 
 /** The other cluster settings need cluster mode, which an embedded server does not have. */
@@ -15,7 +15,7 @@ const WIDTH = 120;
 const { values: defaults } = settingsOf({});
 
 const PREAMBLE = `/**
- * The settings of skein.conf, as options of createServer. Generated from src/admin/settings-*.ts (settings-types.ts): do not edit.
+ * The settings of skein.conf, as options of createServer. Generated from src/config/settings-*.ts (settings-types.ts): do not edit.
  *
  * Sizes take a unit: '64mb'. A setting that a file can have several times takes an array.
  */

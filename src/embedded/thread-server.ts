@@ -3,7 +3,7 @@
  * (embedded-server.ts), and carries out each method of this class.
  */
 import { Worker } from 'node:worker_threads';
-import { moduleUrl } from '../threads/module-url.ts';
+import { threadUrl } from '../env/thread-url.ts';
 import { type KeptBytes, KeptKeys } from './kept-keys.ts';
 import type { ServerClock, ServerOptions, ServerSnapshot, SkeinServer } from './program-api.ts';
 import type { Call, FromThread } from './thread-calls.ts';
@@ -17,7 +17,7 @@ type Started = Extract<FromThread, { kind: 'started' }>;
 
 /** Rejects as createServer does. */
 export async function startThread({ log, ownThread: _, ...options }: ServerOptions): Promise<SkeinServer> {
-  const thread = new Worker(moduleUrl('../../workers/embedded', import.meta.url, import.meta.filename), {
+  const thread = new Worker(threadUrl('embedded'), {
     name: 'skein',
     workerData: { options, wantsLog: log !== undefined },
     trackUnmanagedFds: false,

@@ -4,7 +4,7 @@ import { runInNewContext } from 'node:vm';
 
 /**
  * V8 stops inlining when a function has about a kilobyte of bytecode. Four times as much compiles the whole path of a command into one
- * piece of machine code (bench/micro-command.ts: GET of a hot key 168 -> 122 ns, INCR 322 -> 290, LPUSH 522 -> 445); twice that gains
+ * piece of machine code (bench/micro/micro-command.ts: GET of a hot key 168 -> 122 ns, INCR 322 -> 290, LPUSH 522 -> 445); twice that gains
  * nothing more.
  */
 export function favourInlining(): void {

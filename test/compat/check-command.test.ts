@@ -4,11 +4,11 @@ import { appendFileSync, cpSync, mkdtempSync, readdirSync, readFileSync, rmSync,
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { cutFile, fileBytes, flipBit, lastIncrement } from '../crash/data-files.ts';
-import { describeWith } from '../server/describe-with.ts';
-import { SKEIN, STOCK } from '../server/server-command.ts';
-import { ServerGroup } from '../server/server-process.ts';
-import { waitUntil } from '../server/wait-until.ts';
+import { cutFile, fileBytes, flipBit, lastIncrement } from '../e2e/crash/data-files.ts';
+import { describeWith } from '../support/describe-with.ts';
+import { SKEIN, STOCK } from '../support/server-command.ts';
+import { ServerGroup } from '../support/server-process.ts';
+import { waitUntil } from '../support/wait-until.ts';
 import { fill } from './sample-values.ts';
 
 function check(args: readonly string[], input = ''): { status: number | null; text: string } {

@@ -1,6 +1,6 @@
 /** What COMMAND INFO and COMMAND DOCS say about commands, in a form that can be compared. */
 import { expect } from 'vitest';
-import { decodeReply, type Reply } from '../server/reply-reader.ts';
+import { decodeReply, type Reply } from '../support/reply-reader.ts';
 import { InProcess } from '../unit/commands/in-process.ts';
 
 export type Facts = Record<string, unknown>;

@@ -4,9 +4,9 @@
  */
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { COMMANDS } from '../../src/commands/command-table.ts';
-import { describeWith } from '../server/describe-with.ts';
-import { STOCK } from '../server/server-command.ts';
-import { ServerProcess } from '../server/server-process.ts';
+import { describeWith } from '../support/describe-with.ts';
+import { STOCK } from '../support/server-command.ts';
+import { ServerProcess } from '../support/server-process.ts';
 import { allFacts, type Facts, ownFacts } from './command-facts.ts';
 import { isNewerThanStock } from './newer-commands.ts';
 

@@ -5,12 +5,12 @@
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
-import { describeWith } from '../server/describe-with.ts';
-import { ReplyError } from '../server/reply-reader.ts';
-import type { Command } from '../server/resp-client.ts';
-import { SKEIN, STOCK } from '../server/server-command.ts';
-import { type Options, ServerGroup, type ServerProcess } from '../server/server-process.ts';
-import { waitUntil } from '../server/wait-until.ts';
+import { describeWith } from '../support/describe-with.ts';
+import { ReplyError } from '../support/reply-reader.ts';
+import type { Command } from '../support/resp-client.ts';
+import { SKEIN, STOCK } from '../support/server-command.ts';
+import { type Options, ServerGroup, type ServerProcess } from '../support/server-process.ts';
+import { waitUntil } from '../support/wait-until.ts';
 import { digestOf, fill } from './sample-values.ts';
 
 const LIBRARY = `#!lua name=goround

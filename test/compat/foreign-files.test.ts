@@ -1,6 +1,6 @@
 /**
  * Files of other servers as people bring them: what must load does, and `skein check` says the same
- * as the start. The samples are other projects' test files, which lie outside of this one; the RDB files among them are loaded in test/unit/persistence/foreign-rdb.test.ts.
+ * as the start. The samples are other projects' test files, which lie outside of this one; the RDB files among them are loaded in test/unit/storage/files/foreign-rdb.test.ts.
  */
 import { spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
@@ -8,9 +8,9 @@ import { copyFileSync, existsSync, mkdtempSync, readdirSync, readFileSync, rmSyn
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, describe, expect, test } from 'vitest';
-import { describeWith } from '../server/describe-with.ts';
-import { PROJECT_FOLDER, SKEIN, STOCK } from '../server/server-command.ts';
-import { type Options, ServerGroup, ServerProcess } from '../server/server-process.ts';
+import { describeWith } from '../support/describe-with.ts';
+import { PROJECT_FOLDER, SKEIN, STOCK } from '../support/server-command.ts';
+import { type Options, ServerGroup, ServerProcess } from '../support/server-process.ts';
 import { digestOf } from './sample-values.ts';
 
 const SAMPLES = join(PROJECT_FOLDER, '../shared/data/foreign-files');

@@ -1,10 +1,10 @@
 /** Libraries of functions belong to the data: they go through files and dumps, here and to stock Redis and back. */
 import { afterEach, expect, test } from 'vitest';
-import { describeWith } from '../server/describe-with.ts';
-import type { RespClient } from '../server/resp-client.ts';
-import { type ServerCommand, SKEIN, STOCK } from '../server/server-command.ts';
-import { type Options, ServerGroup, type ServerProcess } from '../server/server-process.ts';
-import { waitUntil } from '../server/wait-until.ts';
+import { describeWith } from '../support/describe-with.ts';
+import type { RespClient } from '../support/resp-client.ts';
+import { type ServerCommand, SKEIN, STOCK } from '../support/server-command.ts';
+import { type Options, ServerGroup, type ServerProcess } from '../support/server-process.ts';
+import { waitUntil } from '../support/wait-until.ts';
 
 const CODE = `#!lua name=lib
 local bytes = 'a\xff\xc8'

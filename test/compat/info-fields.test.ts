@@ -1,10 +1,10 @@
 /** The fields of INFO and MEMORY STATS, which tools and tests of other projects read by name: all that stock has, but for those named here. */
 import { afterAll, expect, test } from 'vitest';
-import { describeWith } from '../server/describe-with.ts';
-import { decodeReply } from '../server/reply-reader.ts';
-import { SKEIN, STOCK } from '../server/server-command.ts';
-import { ServerGroup } from '../server/server-process.ts';
-import { waitUntil } from '../server/wait-until.ts';
+import { describeWith } from '../support/describe-with.ts';
+import { decodeReply } from '../support/reply-reader.ts';
+import { SKEIN, STOCK } from '../support/server-command.ts';
+import { ServerGroup } from '../support/server-process.ts';
+import { waitUntil } from '../support/wait-until.ts';
 import { InProcess } from '../unit/commands/in-process.ts';
 
 const servers = new ServerGroup();

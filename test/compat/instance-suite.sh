@@ -4,7 +4,7 @@ fetched=${XDG_CACHE_HOME:-$HOME/.cache}/skein-conformance/redis
 [[ -f $fetched/runtest-$suite ]] || "${REDIS_SUITE:-../shared/conformance/redis-suite}" list >/dev/null
 # the node that came with the packages, not whichever the machine has
 PATH=$PWD/node_modules/node/bin:$PATH
-server=${SERVER_UNDER_TEST:-node $(node test/server/server-bundle.ts)}
+server=${SERVER_UNDER_TEST:-node $(node test/support/server-bundle.ts)}
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 cp -r "$fetched"/{tests,"runtest-$suite"} "$work/"

@@ -4,13 +4,13 @@
  */
 import { join } from 'node:path';
 import { afterEach, describe, expect, test } from 'vitest';
-import { FIELDS_OF_REDIS_8 } from '../differential/stream-agreement.ts';
-import { describeWith } from '../server/describe-with.ts';
-import { type Reply, ReplyError } from '../server/reply-reader.ts';
-import type { Command, RespClient } from '../server/resp-client.ts';
-import { referenceServer, type ServerCommand, SKEIN, STOCK } from '../server/server-command.ts';
-import { type Options, ServerGroup, type ServerProcess } from '../server/server-process.ts';
-import { waitUntil } from '../server/wait-until.ts';
+import { FIELDS_OF_REDIS_8 } from '../e2e/differential/stream-agreement.ts';
+import { describeWith } from '../support/describe-with.ts';
+import { type Reply, ReplyError } from '../support/reply-reader.ts';
+import type { Command, RespClient } from '../support/resp-client.ts';
+import { referenceServer, type ServerCommand, SKEIN, STOCK } from '../support/server-command.ts';
+import { type Options, ServerGroup, type ServerProcess } from '../support/server-process.ts';
+import { waitUntil } from '../support/wait-until.ts';
 
 const REDIS_8 = referenceServer('redis-8.8');
 const KEYS = ['s:1', 's:2', 's:3'];

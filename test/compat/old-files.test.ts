@@ -3,12 +3,12 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
-import { Crc64 } from '../../src/datatypes/crc64.ts';
-import { RdbWriter } from '../../src/datatypes/rdb-writer.ts';
-import { RDB_OPCODE, RDB_TYPE } from '../../src/keyspace/rdb-types.ts';
-import { describeWith } from '../server/describe-with.ts';
-import { type ServerCommand, SKEIN, STOCK } from '../server/server-command.ts';
-import { ServerGroup } from '../server/server-process.ts';
+import { RDB_OPCODE, RDB_TYPE } from '../../src/storage/keyspace/rdb-types.ts';
+import { Crc64 } from '../../src/storage/types/crc64.ts';
+import { RdbWriter } from '../../src/storage/types/rdb-writer.ts';
+import { describeWith } from '../support/describe-with.ts';
+import { type ServerCommand, SKEIN, STOCK } from '../support/server-command.ts';
+import { ServerGroup } from '../support/server-process.ts';
 import { ziplistOf, zipmapOf } from './old-forms.ts';
 import { digestOf } from './sample-values.ts';
 

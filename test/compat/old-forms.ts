@@ -1,4 +1,4 @@
-/** Encodes values as servers before Redis 7 did, ziplists and zipmaps (src/datatypes/ziplist.ts says how they look), and listpacks. */
+/** Encodes values as servers before Redis 7 did, ziplists and zipmaps (src/storage/types/ziplist.ts says how they look), and listpacks. */
 
 const END = 0xff;
 const LONG = 0xfe;

@@ -2,11 +2,11 @@
 import { cpSync, existsSync, readdirSync, readFileSync, rmSync, statSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
-import { describeWith } from '../server/describe-with.ts';
-import type { Command } from '../server/resp-client.ts';
-import { SKEIN, STOCK } from '../server/server-command.ts';
-import { type Options, ServerGroup, ServerProcess } from '../server/server-process.ts';
-import { waitUntil } from '../server/wait-until.ts';
+import { describeWith } from '../support/describe-with.ts';
+import type { Command } from '../support/resp-client.ts';
+import { SKEIN, STOCK } from '../support/server-command.ts';
+import { type Options, ServerGroup, ServerProcess } from '../support/server-process.ts';
+import { waitUntil } from '../support/wait-until.ts';
 import { digestOf, fill } from './sample-values.ts';
 
 /** Records that concern several keys, and so several shards. */

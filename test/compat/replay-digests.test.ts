@@ -5,13 +5,13 @@
 import { join } from 'node:path';
 import fc from 'fast-check';
 import { afterEach, expect, test } from 'vitest';
-import { runs } from '../differential/command-arbitraries.ts';
-import { EMPTIED_NODE, stateCommands } from '../differential/state-arbitraries.ts';
-import { describeWith } from '../server/describe-with.ts';
-import type { Command, RespClient } from '../server/resp-client.ts';
-import { SKEIN, STOCK } from '../server/server-command.ts';
-import { ServerGroup, type ServerProcess } from '../server/server-process.ts';
-import { waitUntil } from '../server/wait-until.ts';
+import { runs } from '../e2e/differential/command-arbitraries.ts';
+import { EMPTIED_NODE, stateCommands } from '../e2e/differential/state-arbitraries.ts';
+import { describeWith } from '../support/describe-with.ts';
+import type { Command, RespClient } from '../support/resp-client.ts';
+import { SKEIN, STOCK } from '../support/server-command.ts';
+import { ServerGroup, type ServerProcess } from '../support/server-process.ts';
+import { waitUntil } from '../support/wait-until.ts';
 
 const SHARDS = 3;
 const RUNS = 15;

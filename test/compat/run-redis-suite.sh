@@ -48,7 +48,7 @@ sed -i 's/\$rd debug sleep 1.0 ;/$second client pause 10000 write ;/' "$copy/tes
 # Damaged payloads: what a server answers and that it lives on is asked for, the words of Redis's own log and its assertions are not.
 sed -i '/verify_log_message\|"ASSERTION FAILED"\|"listpack with dup elements"/d' "$copy/tests/integration/corrupt-dump.tcl"
 
-# Records that differ from those of Redis (DIFFERENCES.md): RESTORE always replaces, XREADGROUP also records consumer and counter, and the
+# Records that differ from those of Redis (docs/guide/differences.md): RESTORE always replaces, XREADGROUP also records consumer and counter, and the
 # journal has all commands of a script. A move between lists is one record only if both are in one shard.
 sed -i 's/{restore \(foo[67]\) \* {\*} absttl}/{restore \1 * {*} REPLACE ABSTTL}/I' "$copy/tests/unit/expire.tcl"
 sed -i '/{xgroup CREATE \*}/,/{exec}/ {/{xclaim/d; s/{multi}/& {xgroup CREATECONSUMER *} {xclaim *} {xclaim *} {xgroup SETID *} {xclaim *} {xgroup SETID *}/}' \
@@ -121,7 +121,7 @@ export SUITE_BASEPORT=${SUITE_BASEPORT:-17100}
 # The suite stops itself after 1500 s by default, which a busy machine can reach.
 export SUITE_SECONDS=${SUITE_SECONDS:-2300}
 export SKEIN_MAIN=$PWD/src/main.ts
-[[ -n ${SERVER_UNDER_TEST:-} ]] || SKEIN_MAIN=$(node test/server/server-bundle.ts)
+[[ -n ${SERVER_UNDER_TEST:-} ]] || SKEIN_MAIN=$(node test/support/server-bundle.ts)
 # with the default, one worker would serve all clients of a test; SUITE_ROUTING=slot runs that
 [[ -n ${SERVER_UNDER_TEST:-} ]] || printf '\nconnection-routing %s\n' "${SUITE_ROUTING:-even}" >>"$copy/tests/assets/default.conf"
 # Tests of replication break off many full syncs in a row, and expect a replica to go on behind a command that fails.

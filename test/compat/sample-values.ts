@@ -1,7 +1,7 @@
 /** Values of every type, in every form that it has, and the digest of what a server holds. */
-import { ReplyError } from '../server/reply-reader.ts';
-import type { Command } from '../server/resp-client.ts';
-import type { ServerProcess } from '../server/server-process.ts';
+import { ReplyError } from '../support/reply-reader.ts';
+import type { Command } from '../support/resp-client.ts';
+import type { ServerProcess } from '../support/server-process.ts';
 
 const many = (count: number, make: (i: number) => (string | number)[]): (string | number)[] =>
   Array.from({ length: count }, (_, i) => make(i)).flat();

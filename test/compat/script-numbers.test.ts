@@ -2,10 +2,10 @@
  * Numbers beyond 32 bits in scripts: an expression, and what stock redis-server 7.0 answers. Any engine must answer the same.
  */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { describeWith } from '../server/describe-with.ts';
-import type { RespClient } from '../server/resp-client.ts';
-import { type ServerCommand, STOCK, serverUnderTest } from '../server/server-command.ts';
-import { ServerGroup } from '../server/server-process.ts';
+import { describeWith } from '../support/describe-with.ts';
+import type { RespClient } from '../support/resp-client.ts';
+import { type ServerCommand, STOCK, serverUnderTest } from '../support/server-command.ts';
+import { ServerGroup } from '../support/server-process.ts';
 
 type Row = readonly [script: string, answer: string | number | readonly (string | number)[]];
 

@@ -1,12 +1,12 @@
 /**
  * Scripts answer as in stock Redis, byte for byte: conversions between Lua and both protocols, errors, the redis table, and the libraries.
- * What differs on purpose stands in DIFFERENCES.md and is not asked here.
+ * What differs on purpose stands in docs/guide/differences.md and is not asked here.
  */
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { describeWith } from '../server/describe-with.ts';
-import type { Argument, Command, RespClient } from '../server/resp-client.ts';
-import { type ServerCommand, SKEIN, STOCK } from '../server/server-command.ts';
-import { ServerGroup } from '../server/server-process.ts';
+import { describeWith } from '../support/describe-with.ts';
+import type { Argument, Command, RespClient } from '../support/resp-client.ts';
+import { type ServerCommand, SKEIN, STOCK } from '../support/server-command.ts';
+import { ServerGroup } from '../support/server-process.ts';
 
 const ALL_BYTES = Buffer.from(Array.from({ length: 256 }, (_, byte) => byte));
 const SAMPLES = [

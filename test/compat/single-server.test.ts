@@ -1,8 +1,8 @@
 /** Commands of users, modules, replication and cluster, as a server answers that uses none of them: byte for byte as stock does. */
 import { afterAll, expect, test } from 'vitest';
-import { describeWith } from '../server/describe-with.ts';
-import { STOCK } from '../server/server-command.ts';
-import { ServerGroup } from '../server/server-process.ts';
+import { describeWith } from '../support/describe-with.ts';
+import { STOCK } from '../support/server-command.ts';
+import { ServerGroup } from '../support/server-process.ts';
 import { InProcess } from '../unit/commands/in-process.ts';
 
 const servers = new ServerGroup();

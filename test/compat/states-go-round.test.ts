@@ -9,13 +9,13 @@ import { join } from 'node:path';
 import fc from 'fast-check';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { type Files, OPEN, readFully, systemFiles } from '../../src/env/files.ts';
-import { EMPTIED_NODE, LIMITS, stateCommands } from '../differential/state-arbitraries.ts';
-import { FIELDS_OF_REDIS_8 } from '../differential/stream-agreement.ts';
-import { describeWith } from '../server/describe-with.ts';
-import type { Reply } from '../server/reply-reader.ts';
-import type { RespClient } from '../server/resp-client.ts';
-import { STOCK } from '../server/server-command.ts';
-import { ServerGroup, type ServerProcess } from '../server/server-process.ts';
+import { EMPTIED_NODE, LIMITS, stateCommands } from '../e2e/differential/state-arbitraries.ts';
+import { FIELDS_OF_REDIS_8 } from '../e2e/differential/stream-agreement.ts';
+import { describeWith } from '../support/describe-with.ts';
+import type { Reply } from '../support/reply-reader.ts';
+import type { RespClient } from '../support/resp-client.ts';
+import { STOCK } from '../support/server-command.ts';
+import { ServerGroup, type ServerProcess } from '../support/server-process.ts';
 import { InProcess } from '../unit/commands/in-process.ts';
 import {
   call,
@@ -26,7 +26,7 @@ import {
   SAVED,
   save,
   stateFrom,
-} from '../unit/persistence/stored-state.ts';
+} from '../unit/storage/files/stored-state.ts';
 
 const RUNS = Number(process.env['STORED_STATE_RUNS'] ?? 40);
 const MOST_COMMANDS = 40;

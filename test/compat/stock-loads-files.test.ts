@@ -1,13 +1,13 @@
-/** The promise of FORMATS.md: a shard's folder is an append-only folder that stock Redis loads and its tools accept. */
+/** The promise of docs/internals/formats.md: a shard's folder is an append-only folder that stock Redis loads and its tools accept. */
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
-import { runLoad } from '../crash/crash-load.ts';
-import { lastIncrement } from '../crash/data-files.ts';
-import { describeWith } from '../server/describe-with.ts';
-import { ReplyError } from '../server/reply-reader.ts';
-import { SKEIN, STOCK } from '../server/server-command.ts';
-import { ServerGroup, type ServerProcess } from '../server/server-process.ts';
+import { runLoad } from '../e2e/crash/crash-load.ts';
+import { lastIncrement } from '../e2e/crash/data-files.ts';
+import { describeWith } from '../support/describe-with.ts';
+import { ReplyError } from '../support/reply-reader.ts';
+import { SKEIN, STOCK } from '../support/server-command.ts';
+import { ServerGroup, type ServerProcess } from '../support/server-process.ts';
 
 const CLIENTS = 3;
 const SHARDS = 3;

@@ -3,7 +3,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { runInNewContext } from 'node:vm';
 import { expect, test } from 'vitest';
-import { PROJECT_FOLDER } from '../server/server-command.ts';
+import { PROJECT_FOLDER } from '../support/server-command.ts';
 
 const LITERAL = String.raw`'(?:[^'\\\n]|\\.)*'|"(?:[^"\\\n]|\\.)*"`;
 const VALUE = `(${LITERAL}|[A-Z_]+)`;
@@ -29,5 +29,5 @@ test('the text of each planted fault is in its file, once', () => {
   expect(plants.length).toBeGreaterThan(50);
   const outdated = plants.filter(([, file, text]) => file && text && read(file).split(text).length !== 2);
   // this one is wrong on purpose
-  expect(outdated).toEqual([['faults/planted-faults.test.ts', 'src/dispatch/executor.ts', 'no such text']]);
+  expect(outdated).toEqual([['e2e/faults/planted-faults.test.ts', 'src/engine/dispatch/executor.ts', 'no such text']]);
 });

@@ -1,11 +1,11 @@
 /** BITCOUNT and BITPOS, for a whole string or a range of its bytes or bits. */
 
-import type { CommandContext } from '../../command-api/command-context.ts';
-import { ERR } from '../../command-api/errors.ts';
-import { longArgument } from '../../command-api/integer-arguments.ts';
-import { countBits, findBit } from '../../datatypes/bit-ranges.ts';
+import type { CommandContext } from '../../engine/api/command-context.ts';
+import { ERR } from '../../engine/api/errors.ts';
+import { longArgument } from '../../engine/api/integer-arguments.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import { countBits, findBit } from '../../storage/types/bit-ranges.ts';
 import { isStringOrAbsent } from '../strings/string-value.ts';
 
 const BAD_BIT = 'ERR The bit argument must be 1 or 0.';

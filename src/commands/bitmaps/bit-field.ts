@@ -1,7 +1,12 @@
 /** BITFIELD and BITFIELD_RO. All arguments are parsed before the first operation runs. */
 
-import type { CommandContext } from '../../command-api/command-context.ts';
-import { ERR } from '../../command-api/errors.ts';
+import type { CommandContext } from '../../engine/api/command-context.ts';
+import { ERR } from '../../engine/api/errors.ts';
+import type { Args } from '../../resp/args.ts';
+import { parseInt64, parseInteger } from '../../resp/numbers.ts';
+import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import { STRING_EVENT } from '../../storage/keyspace/key-events.ts';
+import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 import {
   EXACT_BITS,
   fitBigField,
@@ -12,12 +17,7 @@ import {
   readField,
   writeBigField,
   writeField,
-} from '../../datatypes/bit-fields.ts';
-import { STRING_EVENT } from '../../keyspace/key-events.ts';
-import type { Keyspace } from '../../keyspace/keyspace.ts';
-import type { Args } from '../../resp/args.ts';
-import { parseInt64, parseInteger } from '../../resp/numbers.ts';
-import type { ReplyWriter } from '../../resp/reply-writer.ts';
+} from '../../storage/types/bit-fields.ts';
 import { isStringOrAbsent, resize, roomFor } from '../strings/string-value.ts';
 import { bitOffsetArgument } from './bit-offset.ts';
 

@@ -1,9 +1,9 @@
 /** SETBIT and GETBIT, and the offset argument of all bitmap commands. */
-import type { CommandContext } from '../../command-api/command-context.ts';
-import { STRING_EVENT } from '../../keyspace/key-events.ts';
+import type { CommandContext } from '../../engine/api/command-context.ts';
 import type { Args } from '../../resp/args.ts';
 import { parseInteger } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import { STRING_EVENT } from '../../storage/keyspace/key-events.ts';
 import { isStringOrAbsent, resize, roomFor } from '../strings/string-value.ts';
 
 const BAD_OFFSET = 'ERR bit offset is not an integer or out of range';

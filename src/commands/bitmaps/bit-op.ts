@@ -1,12 +1,12 @@
 /** BITOP. The journal gets the result, because the sources may be in other shards (rule "closed records"). */
 
-import type { CommandContext } from '../../command-api/command-context.ts';
-import { ERR } from '../../command-api/errors.ts';
-import { BIT_OPERATION, type BitOperation, ByteRanges, combineBits } from '../../datatypes/bit-operations.ts';
-import { NO_DEADLINE } from '../../keyspace/entry.ts';
-import { STRING_EVENT } from '../../keyspace/key-events.ts';
+import type { CommandContext } from '../../engine/api/command-context.ts';
+import { ERR } from '../../engine/api/errors.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import { NO_DEADLINE } from '../../storage/keyspace/entry.ts';
+import { STRING_EVENT } from '../../storage/keyspace/key-events.ts';
+import { BIT_OPERATION, type BitOperation, ByteRanges, combineBits } from '../../storage/types/bit-operations.ts';
 import { isStringOrAbsent, removeKey, roomFor, storeBytes } from '../strings/string-value.ts';
 
 const ONE_SOURCE = 'ERR BITOP NOT must be called with a single source key.';

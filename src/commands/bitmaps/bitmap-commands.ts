@@ -1,6 +1,6 @@
 /** Bitmap commands. */
 
-import type { CommandSpec } from '../../command-api/spec.ts';
+import type { CommandSpec } from '../../engine/api/spec.ts';
 import {
   block,
   commandFamily,
@@ -14,7 +14,7 @@ import {
   several,
   text,
   token,
-} from '../../command-api/spec-parts.ts';
+} from '../../engine/api/spec-parts.ts';
 import type { Args } from '../../resp/args.ts';
 import { bitcount, bitpos } from './bit-count.ts';
 import { bitfield, bitfieldRo } from './bit-field.ts';

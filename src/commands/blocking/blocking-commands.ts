@@ -1,6 +1,6 @@
 /** Blocking commands. XREAD and XREADGROUP are among the stream commands. */
 
-import type { CommandDocArgument, CommandSpec, DataHandler, FlagName, KeySpec } from '../../command-api/spec.ts';
+import type { CommandDocArgument, CommandSpec, DataHandler, FlagName, KeySpec } from '../../engine/api/spec.ts';
 import {
   COUNT_OPTION,
   commandFamily,
@@ -13,11 +13,11 @@ import {
   oneOf,
   several,
   token,
-} from '../../command-api/spec-parts.ts';
+} from '../../engine/api/spec-parts.ts';
+import { wait, waitaof } from '../../features/replication/wait.ts';
 import { HOW_MANY } from '../lists/list-commands.ts';
 import { blmove, blmovem, blmpop, brpoplpush, hasEnoughToMove, popFromList } from './list-blocking.ts';
 import { bzmpop, popFromSortedSet } from './sorted-set-blocking.ts';
-import { wait, waitaof } from './wait.ts';
 
 const command = commandFamily('generic', 'connection');
 const listCommand = commandFamily('list', 'list');

@@ -1,7 +1,7 @@
 /** Shared by the blocking commands: timeouts, look-ups, and blocking the client. */
 
-import type { CommandContext } from '../../command-api/command-context.ts';
-import { typedWrite } from '../../command-api/typed-entry.ts';
+import type { CommandContext } from '../../engine/api/command-context.ts';
+import { typedWrite } from '../../engine/api/typed-entry.ts';
 import type { Args } from '../../resp/args.ts';
 import { parseLongDouble } from '../../resp/long-double.ts';
 import { parseInt64 } from '../../resp/numbers.ts';

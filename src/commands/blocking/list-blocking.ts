@@ -1,11 +1,11 @@
 /** BLPOP, BRPOP, BLMPOP, BLMOVE, BLMOVEM and BRPOPLPUSH. They run again when the client is served. */
 
-import type { CommandContext } from '../../command-api/command-context.ts';
-import { ERR } from '../../command-api/errors.ts';
-import { TYPE_LIST } from '../../keyspace/entry.ts';
+import type { CommandContext } from '../../engine/api/command-context.ts';
+import { ERR } from '../../engine/api/errors.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
-import { WAITER_KIND } from '../../shard/waiter-queues.ts';
+import { TYPE_LIST } from '../../storage/keyspace/entry.ts';
+import { WAITER_KIND } from '../../storage/shard/waiter-queues.ts';
 import { tailArgument } from '../lists/list-end.ts';
 import { moveElement } from '../lists/list-move.ts';
 import { MoveManyRequest, moveMany } from '../lists/list-move-many.ts';

@@ -1,9 +1,9 @@
 /** BZPOPMIN, BZPOPMAX and BZMPOP. They run again when the client is served. */
-import type { CommandContext } from '../../command-api/command-context.ts';
-import { TYPE_SORTED_SET } from '../../keyspace/entry.ts';
+import type { CommandContext } from '../../engine/api/command-context.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
-import { WAITER_KIND } from '../../shard/waiter-queues.ts';
+import { TYPE_SORTED_SET } from '../../storage/keyspace/entry.ts';
+import { WAITER_KIND } from '../../storage/shard/waiter-queues.ts';
 import { effectPop, PopRequest, popElements, popForReply } from '../sorted-sets/sorted-set-pop.ts';
 import { mayWait, secondsArgument, typedWaited, waitForKeys } from './blocking.ts';
 

@@ -1,6 +1,6 @@
 /** The ACL commands. */
 
-import type { CommandSpec, FlagName, SessionHandler } from '../../command-api/spec.ts';
+import type { CommandSpec, FlagName, SessionHandler } from '../../engine/api/spec.ts';
 import {
   commandFamily,
   container,
@@ -10,7 +10,7 @@ import {
   several,
   text,
   token,
-} from '../../command-api/spec-parts.ts';
+} from '../../engine/api/spec-parts.ts';
 import { helpCommand } from '../server/help-command.ts';
 import {
   aclDeluser,

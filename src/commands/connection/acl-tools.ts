@@ -1,9 +1,9 @@
 /** ACL commands that concern no user: categories, passwords, the log. */
-import type { AclLogEntry } from '../../acl/acl-log.ts';
-import { CATEGORIES } from '../../command-api/command.ts';
-import { wrongFormError } from '../../command-api/errors.ts';
-import { longArgument } from '../../command-api/integer-arguments.ts';
-import type { Session } from '../../command-api/session.ts';
+import type { AclLogEntry } from '../../engine/acl/acl-log.ts';
+import { CATEGORIES } from '../../engine/api/command.ts';
+import { wrongFormError } from '../../engine/api/errors.ts';
+import { longArgument } from '../../engine/api/integer-arguments.ts';
+import type { Session } from '../../engine/api/session.ts';
 import { randomHex } from '../../env/random.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';

@@ -1,12 +1,12 @@
 /** ACL commands that show or change users. */
-import { aclLine } from '../../acl/acl-file.ts';
-import type { Selector } from '../../acl/selector.ts';
-import type { User } from '../../acl/user.ts';
-import { DEFAULT_USER } from '../../acl/users.ts';
-import { CLIENT_FLAG, type ClientInfo } from '../../admin/client-records.ts';
-import { arityError } from '../../command-api/command.ts';
-import { ALLOWED, denialText, findDryRunDenial } from '../../command-api/permission.ts';
-import type { Session } from '../../command-api/session.ts';
+import { aclLine } from '../../engine/acl/acl-file.ts';
+import type { Selector } from '../../engine/acl/selector.ts';
+import type { User } from '../../engine/acl/user.ts';
+import { DEFAULT_USER } from '../../engine/acl/users.ts';
+import { arityError } from '../../engine/api/command.ts';
+import { ALLOWED, denialText, findDryRunDenial } from '../../engine/api/permission.ts';
+import type { Session } from '../../engine/api/session.ts';
+import { CLIENT_FLAG, type ClientInfo } from '../../engine/stats/client-records.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { killUsers } from './client-kill.ts';

@@ -1,6 +1,6 @@
 /** The subcommands of CLIENT. */
 
-import type { CommandDocArgument, CommandSpec, FlagName } from '../../command-api/spec.ts';
+import type { CommandDocArgument, CommandSpec, FlagName } from '../../engine/api/spec.ts';
 import {
   commandFamily,
   integer,
@@ -13,9 +13,9 @@ import {
   several,
   text,
   token,
-} from '../../command-api/spec-parts.ts';
-import { withRaft } from '../raft/group-admin.ts';
-import { clientConsistency, clientToken } from '../raft/read-choice.ts';
+} from '../../engine/api/spec-parts.ts';
+import { withRaft } from '../../features/raft/commands/group-admin.ts';
+import { clientConsistency, clientToken } from '../../features/raft/commands/read-choice.ts';
 import { helpCommand } from '../server/help-command.ts';
 import {
   CLIENT_HELP,

@@ -2,10 +2,11 @@
  * The filters of CLIENT LIST and CLIENT KILL: those of Redis, and those of Valkey 9. A connection must meet all of them. An option that is
  * given twice counts once, with its last value.
  */
-import type { ClientInfo } from '../../admin/client-records.ts';
-import { CAPABILITY_LETTERS, flagLetters, isOfType, KNOWN_FLAG_LETTERS } from '../../command-api/client-line.ts';
-import { ERR } from '../../command-api/errors.ts';
-import type { Session } from '../../command-api/session.ts';
+
+import { CAPABILITY_LETTERS, flagLetters, isOfType, KNOWN_FLAG_LETTERS } from '../../engine/api/client-line.ts';
+import { ERR } from '../../engine/api/errors.ts';
+import type { Session } from '../../engine/api/session.ts';
+import type { ClientInfo } from '../../engine/stats/client-records.ts';
 import type { Args } from '../../resp/args.ts';
 import { parseLong } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';

@@ -1,6 +1,7 @@
 /** CLIENT KILL: marks connections for closing and rings their workers, which close them. */
-import type { ClientInfo } from '../../admin/client-records.ts';
-import type { Session } from '../../command-api/session.ts';
+
+import type { Session } from '../../engine/api/session.ts';
+import type { ClientInfo } from '../../engine/stats/client-records.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { ClientFilter } from './client-filter.ts';

@@ -1,8 +1,9 @@
 /** CLIENT TRACKING, CACHING, GETREDIR and TRACKINGINFO: the options of client-side caching. */
-import { CLIENT_FLAG } from '../../admin/client-records.ts';
-import { ERR } from '../../command-api/errors.ts';
-import type { Session } from '../../command-api/session.ts';
-import type { Tracking, TrackingOptions } from '../../pubsub/tracking-clients.ts';
+
+import { ERR } from '../../engine/api/errors.ts';
+import type { Session } from '../../engine/api/session.ts';
+import type { Tracking, TrackingOptions } from '../../engine/pubsub/tracking-clients.ts';
+import { CLIENT_FLAG } from '../../engine/stats/client-records.ts';
 import type { Args } from '../../resp/args.ts';
 import { parseLong } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';

@@ -1,9 +1,10 @@
 /** CLIENT ID, INFO, LIST, SETNAME and the like. The shared client records have the connections of all workers. */
-import { CLIENT_FLAG, type ClientInfo } from '../../admin/client-records.ts';
-import { clientLine } from '../../command-api/client-line.ts';
-import { ERR } from '../../command-api/errors.ts';
-import { REPLY_MODE } from '../../command-api/reply-mode.ts';
-import type { Session } from '../../command-api/session.ts';
+
+import { clientLine } from '../../engine/api/client-line.ts';
+import { ERR } from '../../engine/api/errors.ts';
+import { REPLY_MODE } from '../../engine/api/reply-mode.ts';
+import type { Session } from '../../engine/api/session.ts';
+import { CLIENT_FLAG, type ClientInfo } from '../../engine/stats/client-records.ts';
 import type { Args } from '../../resp/args.ts';
 import { parseLong } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';

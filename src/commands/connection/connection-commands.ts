@@ -1,6 +1,6 @@
 /** Commands about the client's own connection. */
 
-import type { CommandSpec, FlagName } from '../../command-api/spec.ts';
+import type { CommandSpec, FlagName } from '../../engine/api/spec.ts';
 import {
   block,
   commandFamily,
@@ -10,7 +10,7 @@ import {
   option,
   optional,
   text,
-} from '../../command-api/spec-parts.ts';
+} from '../../engine/api/spec-parts.ts';
 import { CLIENT_SUBCOMMANDS } from './client-commands.ts';
 import { auth, echo, hello, ping, quit, reset, select } from './connection-state.ts';
 

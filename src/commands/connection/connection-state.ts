@@ -1,13 +1,13 @@
 /** PING, ECHO, AUTH, HELLO, SELECT, RESET and QUIT. */
 
-import { DEFAULT_USER } from '../../acl/users.ts';
-import { CLIENT_FLAG } from '../../admin/client-records.ts';
-import { sendsRedirects } from '../../admin/cluster-mode.ts';
-import { REDIS_VERSION } from '../../admin/version.ts';
-import { authenticate, WRONG_PASSWORD } from '../../command-api/authentication.ts';
-import { ERR } from '../../command-api/errors.ts';
-import { databaseArgument } from '../../command-api/integer-arguments.ts';
-import type { Session } from '../../command-api/session.ts';
+import { sendsRedirects } from '../../config/cluster-mode.ts';
+import { REDIS_VERSION } from '../../config/version.ts';
+import { DEFAULT_USER } from '../../engine/acl/users.ts';
+import { authenticate, WRONG_PASSWORD } from '../../engine/api/authentication.ts';
+import { ERR } from '../../engine/api/errors.ts';
+import { databaseArgument } from '../../engine/api/integer-arguments.ts';
+import type { Session } from '../../engine/api/session.ts';
+import { CLIENT_FLAG } from '../../engine/stats/client-records.ts';
 import type { Args } from '../../resp/args.ts';
 import { parseInteger, parseLong } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';

@@ -1,7 +1,7 @@
 /** Transaction commands. */
 
-import type { CommandSpec, FlagName } from '../../command-api/spec.ts';
-import { commandFamily, keyArgument, keysFrom, several } from '../../command-api/spec-parts.ts';
+import type { CommandSpec, FlagName } from '../../engine/api/spec.ts';
+import { commandFamily, keyArgument, keysFrom, several } from '../../engine/api/spec-parts.ts';
 import { discard, exec, multi, unwatch, watch } from './multi.ts';
 
 const command = commandFamily('transactions', 'transaction');

@@ -1,6 +1,6 @@
 /** DUMP, RESTORE and MIGRATE. */
 
-import type { CommandSpec } from '../../command-api/spec.ts';
+import type { CommandSpec } from '../../engine/api/spec.ts';
 import {
   block,
   commandFamily,
@@ -16,9 +16,9 @@ import {
   several,
   text,
   token,
-} from '../../command-api/spec-parts.ts';
+} from '../../engine/api/spec-parts.ts';
+import { migrate, migratedKeys } from '../../features/migrate/migrate.ts';
 import { dump, restore } from './dump.ts';
-import { migrate, migratedKeys } from './migrate.ts';
 
 const command = commandFamily('generic', 'keyspace');
 

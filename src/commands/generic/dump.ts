@@ -1,13 +1,15 @@
 /** DUMP and RESTORE, in Redis's format. */
 
-import type { CommandContext } from '../../command-api/command-context.ts';
-import { ERR } from '../../command-api/errors.ts';
-import { isRoundedExpiry } from '../../command-api/integer-arguments.ts';
-import { RdbReader } from '../../datatypes/rdb-reader.ts';
-import { MAX_EXPIRY_MS, NO_DEADLINE, TYPE_STRING } from '../../keyspace/entry.ts';
-import { GENERIC_EVENT } from '../../keyspace/key-events.ts';
-import { setUsage } from '../../keyspace/key-usage.ts';
-import type { Keyspace } from '../../keyspace/keyspace.ts';
+import type { CommandContext } from '../../engine/api/command-context.ts';
+import { ERR } from '../../engine/api/errors.ts';
+import { isRoundedExpiry } from '../../engine/api/integer-arguments.ts';
+import type { Args } from '../../resp/args.ts';
+import { parseInt64 } from '../../resp/numbers.ts';
+import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import { MAX_EXPIRY_MS, NO_DEADLINE, TYPE_STRING } from '../../storage/keyspace/entry.ts';
+import { GENERIC_EVENT } from '../../storage/keyspace/key-events.ts';
+import { setUsage } from '../../storage/keyspace/key-usage.ts';
+import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 import {
   hasPayloadForm,
   isWholePayload,
@@ -15,12 +17,10 @@ import {
   payloadOf,
   payloadType,
   payloadVersion,
-} from '../../keyspace/rdb-payload.ts';
-import { RDB_VERSION } from '../../keyspace/rdb-types.ts';
-import { RdbValueReader, READ } from '../../keyspace/rdb-value-reader.ts';
-import type { Args } from '../../resp/args.ts';
-import { parseInt64 } from '../../resp/numbers.ts';
-import type { ReplyWriter } from '../../resp/reply-writer.ts';
+} from '../../storage/keyspace/rdb-payload.ts';
+import { RDB_VERSION } from '../../storage/keyspace/rdb-types.ts';
+import { RdbValueReader, READ } from '../../storage/keyspace/rdb-value-reader.ts';
+import { RdbReader } from '../../storage/types/rdb-reader.ts';
 
 const BUSY_KEY = 'BUSYKEY Target key name already exists.';
 const BAD_PAYLOAD = 'ERR DUMP payload version or checksum are wrong';

@@ -1,6 +1,6 @@
 /** Commands that set, return and remove the expiry of keys. */
 
-import type { CommandSpec } from '../../command-api/spec.ts';
+import type { CommandSpec } from '../../engine/api/spec.ts';
 import {
   commandFamily,
   integer,
@@ -10,7 +10,7 @@ import {
   oneOf,
   optional,
   token,
-} from '../../command-api/spec-parts.ts';
+} from '../../engine/api/spec-parts.ts';
 import { expire, persist, ttl } from './expire.ts';
 
 const command = commandFamily('generic', 'keyspace');

@@ -1,12 +1,12 @@
 /** EXPIRE, TTL, their variants, and PERSIST. Records have absolute times; a time in the past is recorded as DEL. */
 
-import type { CommandContext } from '../../command-api/command-context.ts';
-import { ERR, invalidExpireTime } from '../../command-api/errors.ts';
-import { NO_DEADLINE } from '../../keyspace/entry.ts';
-import { GENERIC_EVENT } from '../../keyspace/key-events.ts';
+import type { CommandContext } from '../../engine/api/command-context.ts';
+import { ERR, invalidExpireTime } from '../../engine/api/errors.ts';
 import type { Args } from '../../resp/args.ts';
 import { parseInt64, parseInteger } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import { NO_DEADLINE } from '../../storage/keyspace/entry.ts';
+import { GENERIC_EVENT } from '../../storage/keyspace/key-events.ts';
 
 const NX = 1;
 const XX = 2;

@@ -1,6 +1,6 @@
 /** Commands for keys of any type. */
 
-import type { CommandSpec, DataHandler } from '../../command-api/spec.ts';
+import type { CommandSpec, DataHandler } from '../../engine/api/spec.ts';
 import {
   commandFamily,
   container,
@@ -15,7 +15,7 @@ import {
   SCAN_ARGUMENTS,
   several,
   text,
-} from '../../command-api/spec-parts.ts';
+} from '../../engine/api/spec-parts.ts';
 import { parseInteger } from '../../resp/numbers.ts';
 import { helpCommand } from '../server/help-command.ts';
 import { del, exists, touch, type } from './keys.ts';

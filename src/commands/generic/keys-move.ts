@@ -5,18 +5,18 @@
  * value in the destination's shard (rule "closed records").
  */
 
-import type { CommandContext } from '../../command-api/command-context.ts';
-import { ERR } from '../../command-api/errors.ts';
-import { databaseArgument } from '../../command-api/integer-arguments.ts';
-import { RdbReader } from '../../datatypes/rdb-reader.ts';
-import { TYPE_STRING } from '../../keyspace/entry.ts';
-import { GENERIC_EVENT } from '../../keyspace/key-events.ts';
-import type { Keyspace } from '../../keyspace/keyspace.ts';
-import { PAYLOAD_TAIL_BYTES, payloadOf } from '../../keyspace/rdb-payload.ts';
-import { RdbValueReader, READ } from '../../keyspace/rdb-value-reader.ts';
+import type { CommandContext } from '../../engine/api/command-context.ts';
+import { ERR } from '../../engine/api/errors.ts';
+import { databaseArgument } from '../../engine/api/integer-arguments.ts';
 import type { Args } from '../../resp/args.ts';
 import { parseInteger } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import { TYPE_STRING } from '../../storage/keyspace/entry.ts';
+import { GENERIC_EVENT } from '../../storage/keyspace/key-events.ts';
+import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
+import { PAYLOAD_TAIL_BYTES, payloadOf } from '../../storage/keyspace/rdb-payload.ts';
+import { RdbValueReader, READ } from '../../storage/keyspace/rdb-value-reader.ts';
+import { RdbReader } from '../../storage/types/rdb-reader.ts';
 
 const JOURNAL_BEHIND = 'ERR The journal is behind and cannot take a value of this size yet, try again';
 const SAME_OBJECT = 'ERR source and destination objects are the same';

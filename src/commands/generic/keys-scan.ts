@@ -5,16 +5,16 @@
  * key that exists from its first to its last call is returned at least once.
  */
 
-import type { CommandContext } from '../../command-api/command-context.ts';
-import { removeExpiredKey } from '../../command-api/expired-keys.ts';
-import { isReported, reportedSpaces } from '../../command-api/reported-shards.ts';
-import { ScanRequest } from '../../command-api/scan-request.ts';
-import { SHARD_CHOICE } from '../../command-api/spec.ts';
-import { TYPE_NAMES } from '../../keyspace/entry.ts';
-import type { GlobPattern } from '../../keyspace/glob-pattern.ts';
-import type { Keyspace } from '../../keyspace/keyspace.ts';
+import type { CommandContext } from '../../engine/api/command-context.ts';
+import { removeExpiredKey } from '../../engine/api/expired-keys.ts';
+import { isReported, reportedSpaces } from '../../engine/api/reported-shards.ts';
+import { ScanRequest } from '../../engine/api/scan-request.ts';
+import { SHARD_CHOICE } from '../../engine/api/spec.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import { TYPE_NAMES } from '../../storage/keyspace/entry.ts';
+import type { GlobPattern } from '../../storage/keyspace/glob-pattern.ts';
+import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 
 /** RANDOMKEY reads all keys after this many expired ones that it may not remove, as on a replica. */
 const MOST_EXPIRED_DRAWS = 100;

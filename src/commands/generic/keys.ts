@@ -1,9 +1,9 @@
 /** DEL, UNLINK, EXISTS, TOUCH and TYPE. */
-import type { CommandContext } from '../../command-api/command-context.ts';
-import { TYPE_NAMES } from '../../keyspace/entry.ts';
-import { GENERIC_EVENT } from '../../keyspace/key-events.ts';
+import type { CommandContext } from '../../engine/api/command-context.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import { TYPE_NAMES } from '../../storage/keyspace/entry.ts';
+import { GENERIC_EVENT } from '../../storage/keyspace/key-events.ts';
 
 /** By argument of the running DEL: 1 if the key existed. Used if the keys are in several shards. */
 let removedArgs = new Uint8Array(64);

@@ -1,13 +1,13 @@
 /** OBJECT. */
 
-import type { CommandContext } from '../../command-api/command-context.ts';
-import { TYPE_STRING } from '../../keyspace/entry.ts';
-import { USAGE } from '../../keyspace/key-usage.ts';
-import type { Keyspace } from '../../keyspace/keyspace.ts';
+import type { CommandContext } from '../../engine/api/command-context.ts';
 import type { Args } from '../../resp/args.ts';
 import { parseInt64 } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
-import { newEra } from '../../shard/shard-versions.ts';
+import { TYPE_STRING } from '../../storage/keyspace/entry.ts';
+import { USAGE } from '../../storage/keyspace/key-usage.ts';
+import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
+import { newEra } from '../../storage/shard/shard-versions.ts';
 
 /** The longest decimal text of a 64-bit integer. */
 const MAX_INTEGER_TEXT_BYTES = 20;

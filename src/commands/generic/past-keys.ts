@@ -2,13 +2,13 @@
  * SCAN, KEYS, DBSIZE and RANDOMKEY on the snapshot of a connection. Its tables never change, so a cursor is shard * 2^32 + bucket, and SCAN
  * returns each key exactly once.
  */
-import type { CommandContext } from '../../command-api/command-context.ts';
-import type { PastTable } from '../../command-api/past.ts';
-import { reportedSpaces } from '../../command-api/reported-shards.ts';
-import { ScanRequest } from '../../command-api/scan-request.ts';
-import { TYPE_NAMES } from '../../keyspace/entry.ts';
+import type { CommandContext } from '../../engine/api/command-context.ts';
+import type { PastTable } from '../../engine/api/past.ts';
+import { reportedSpaces } from '../../engine/api/reported-shards.ts';
+import { ScanRequest } from '../../engine/api/scan-request.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import { TYPE_NAMES } from '../../storage/keyspace/entry.ts';
 import { hasHashTag, nextReported, SHARD_STEP } from './keys-scan.ts';
 
 const request = new ScanRequest(1);

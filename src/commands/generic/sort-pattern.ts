@@ -2,11 +2,12 @@
  * Patterns of BY and GET: the first star is replaced by the element, which gives the name of a string or, with "->field" after the
  * star, of a hash. The keys can be in any shard, so SORT holds all of them.
  */
-import { COUNTER } from '../../admin/server-counters.ts';
-import type { CommandContext } from '../../command-api/command-context.ts';
-import { TYPE_HASH, TYPE_STRING } from '../../keyspace/entry.ts';
-import type { Keyspace } from '../../keyspace/keyspace.ts';
+
+import type { CommandContext } from '../../engine/api/command-context.ts';
+import { COUNTER } from '../../engine/stats/server-counters.ts';
 import type { Args } from '../../resp/args.ts';
+import { TYPE_HASH, TYPE_STRING } from '../../storage/keyspace/entry.ts';
+import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 
 const ARROW = Buffer.from('->', 'latin1');
 const STAR = 42;

@@ -1,8 +1,8 @@
 /** The arguments of SORT and SORT_RO. */
 
-import { ERR } from '../../command-api/errors.ts';
-import { longArgument } from '../../command-api/integer-arguments.ts';
-import { SHARD_CHOICE } from '../../command-api/spec.ts';
+import { ERR } from '../../engine/api/errors.ts';
+import { longArgument } from '../../engine/api/integer-arguments.ts';
+import { SHARD_CHOICE } from '../../engine/api/spec.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 

@@ -1,17 +1,17 @@
 /** SORT and SORT_RO. Elements and weights are copied to private memory and sorted there. */
 
 import { HEAP_SHARE } from '../../../native-free-shm/heap-budget.ts';
-import type { CommandContext } from '../../command-api/command-context.ts';
-import { ERR } from '../../command-api/errors.ts';
-import { ScoreCollector } from '../../datatypes/score-collector.ts';
-import { compareBytes } from '../../datatypes/score-range.ts';
-import { SetCursor } from '../../datatypes/set-value.ts';
-import { NO_DEADLINE, TYPE_LIST, TYPE_SET, TYPE_SORTED_SET } from '../../keyspace/entry.ts';
-import { GENERIC_EVENT } from '../../keyspace/key-events.ts';
-import type { Keyspace } from '../../keyspace/keyspace.ts';
+import type { CommandContext } from '../../engine/api/command-context.ts';
+import { ERR } from '../../engine/api/errors.ts';
 import type { Args } from '../../resp/args.ts';
 import { parseFloatStrict } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import { NO_DEADLINE, TYPE_LIST, TYPE_SET, TYPE_SORTED_SET } from '../../storage/keyspace/entry.ts';
+import { GENERIC_EVENT } from '../../storage/keyspace/key-events.ts';
+import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
+import { ScoreCollector } from '../../storage/types/score-collector.ts';
+import { compareBytes } from '../../storage/types/score-range.ts';
+import { SetCursor } from '../../storage/types/set-value.ts';
 import { SortPattern } from './sort-pattern.ts';
 import { SortRequest, unnamedKeysOption } from './sort-request.ts';
 

@@ -1,13 +1,13 @@
 /** Places, distances and units in the arguments of the geo commands. Each function sends its own error reply. */
 
-import { ERR } from '../../command-api/errors.ts';
-import { rangeArgument } from '../../command-api/integer-arguments.ts';
-import { GeoPlace, isPlace } from '../../datatypes/geo-hash.ts';
-import { GeoPolygon } from '../../datatypes/geo-polygon.ts';
-import type { GeoShape } from '../../datatypes/geo-search.ts';
+import { ERR } from '../../engine/api/errors.ts';
+import { rangeArgument } from '../../engine/api/integer-arguments.ts';
 import type { Args } from '../../resp/args.ts';
 import { parseFloatStrict } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import { GeoPlace, isPlace } from '../../storage/types/geo-hash.ts';
+import { GeoPolygon } from '../../storage/types/geo-polygon.ts';
+import type { GeoShape } from '../../storage/types/geo-search.ts';
 
 const UNIT_ERROR = 'ERR unsupported unit provided. please use M, KM, FT, MI';
 

@@ -1,6 +1,6 @@
 /** Geo commands. */
 
-import type { CommandDocArgument, CommandSpec, FlagName, KeySpec } from '../../command-api/spec.ts';
+import type { CommandDocArgument, CommandSpec, FlagName, KeySpec } from '../../engine/api/spec.ts';
 import {
   block,
   commandFamily,
@@ -14,7 +14,7 @@ import {
   several,
   text,
   token,
-} from '../../command-api/spec-parts.ts';
+} from '../../engine/api/spec-parts.ts';
 import { geoadd, geodist, geohash, geopos } from './geo.ts';
 import { type SearchForm, search, storingKeys } from './geo-find.ts';
 

@@ -1,16 +1,16 @@
 /** GEOSEARCH, GEOSEARCHSTORE and the older GEORADIUS commands: one search whose arguments have different forms. */
 
-import type { CommandContext } from '../../command-api/command-context.ts';
-import { ERR } from '../../command-api/errors.ts';
-import { longArgument } from '../../command-api/integer-arguments.ts';
-import { typedRead } from '../../command-api/typed-entry.ts';
-import { GeoPlace } from '../../datatypes/geo-hash.ts';
-import { GeoShape } from '../../datatypes/geo-search.ts';
-import { ScoreCollector } from '../../datatypes/score-collector.ts';
-import { TYPE_SORTED_SET } from '../../keyspace/entry.ts';
-import { SORTED_SET_EVENT } from '../../keyspace/key-events.ts';
+import type { CommandContext } from '../../engine/api/command-context.ts';
+import { ERR } from '../../engine/api/errors.ts';
+import { longArgument } from '../../engine/api/integer-arguments.ts';
+import { typedRead } from '../../engine/api/typed-entry.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import { TYPE_SORTED_SET } from '../../storage/keyspace/entry.ts';
+import { SORTED_SET_EVENT } from '../../storage/keyspace/key-events.ts';
+import { GeoPlace } from '../../storage/types/geo-hash.ts';
+import { GeoShape } from '../../storage/types/geo-search.ts';
+import { ScoreCollector } from '../../storage/types/score-collector.ts';
 import { storeCollected } from '../sorted-sets/sorted-set-store.ts';
 import { distanceText, memberPlace, replyCoordinates } from './geo.ts';
 import { boxArgument, placeArgument, polygonArgument, radiusArgument, refuse } from './geo-arguments.ts';

@@ -1,13 +1,13 @@
 /** GEOADD, GEOPOS, GEODIST and GEOHASH. */
 
-import type { CommandContext } from '../../command-api/command-context.ts';
-import { ERR } from '../../command-api/errors.ts';
-import { typedRead } from '../../command-api/typed-entry.ts';
-import { coordinateText, distanceMeters, GeoPlace, geohashText, scoreOf } from '../../datatypes/geo-hash.ts';
-import { ADD_FLAG } from '../../datatypes/sorted-set-value.ts';
-import { TYPE_SORTED_SET } from '../../keyspace/entry.ts';
+import type { CommandContext } from '../../engine/api/command-context.ts';
+import { ERR } from '../../engine/api/errors.ts';
+import { typedRead } from '../../engine/api/typed-entry.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import { TYPE_SORTED_SET } from '../../storage/keyspace/entry.ts';
+import { coordinateText, distanceMeters, GeoPlace, geohashText, scoreOf } from '../../storage/types/geo-hash.ts';
+import { ADD_FLAG } from '../../storage/types/sorted-set-value.ts';
 import { addScored, CHANGED, roomForScores } from '../sorted-sets/sorted-set-add.ts';
 import { placeArgument, unitArgument } from './geo-arguments.ts';
 

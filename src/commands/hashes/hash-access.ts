@@ -1,14 +1,14 @@
 /** Shared by the hash commands: open, create and store a hash, reply with its values, reserve memory. */
 
-import type { CommandContext } from '../../command-api/command-context.ts';
-import { ERR } from '../../command-api/errors.ts';
-import { typedRead, typedWrite } from '../../command-api/typed-entry.ts';
-import { MAX_FIELD_BYTES } from '../../datatypes/hash-fields.ts';
-import type { Hashes } from '../../datatypes/hash-value.ts';
-import { MAX_LATCHED_COPY_BYTES, NO_DEADLINE, TYPE_HASH } from '../../keyspace/entry.ts';
-import { GENERIC_EVENT } from '../../keyspace/key-events.ts';
+import type { CommandContext } from '../../engine/api/command-context.ts';
+import { ERR } from '../../engine/api/errors.ts';
+import { typedRead, typedWrite } from '../../engine/api/typed-entry.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import { MAX_LATCHED_COPY_BYTES, NO_DEADLINE, TYPE_HASH } from '../../storage/keyspace/entry.ts';
+import { GENERIC_EVENT } from '../../storage/keyspace/key-events.ts';
+import { MAX_FIELD_BYTES } from '../../storage/types/hash-fields.ts';
+import type { Hashes } from '../../storage/types/hash-value.ts';
 
 // V8 compiles a module's own constants as immediate values
 const HASH = TYPE_HASH;

@@ -1,7 +1,7 @@
 /** Hash commands. */
 
-import { scanMembers } from '../../command-api/member-scan.ts';
-import type { CommandDocArgument, CommandSpec } from '../../command-api/spec.ts';
+import { scanMembers } from '../../engine/api/member-scan.ts';
+import type { CommandDocArgument, CommandSpec } from '../../engine/api/spec.ts';
 import {
   block,
   commandFamily,
@@ -18,7 +18,7 @@ import {
   several,
   text,
   token,
-} from '../../command-api/spec-parts.ts';
+} from '../../engine/api/spec-parts.ts';
 import { hincrby, hincrbyfloat } from './hash-counter.ts';
 import { expireFields, hpersist, replyExpiry } from './hash-field-expiry.ts';
 import { hgetdel, hgetex, hsetex } from './hash-field-options.ts';

@@ -1,13 +1,13 @@
 /** HINCRBY and HINCRBYFLOAT. A field keeps its deadline. */
 
-import type { CommandContext } from '../../command-api/command-context.ts';
-import { ERR } from '../../command-api/errors.ts';
-import type { Hashes } from '../../datatypes/hash-value.ts';
-import { HASH_EVENT, type KeyEvent } from '../../keyspace/key-events.ts';
+import type { CommandContext } from '../../engine/api/command-context.ts';
+import { ERR } from '../../engine/api/errors.ts';
 import type { Args } from '../../resp/args.ts';
 import { addLongDoubles, formatLongDouble, LONG_DOUBLE_ZERO, parseLongDouble } from '../../resp/long-double.ts';
 import { isInt64, parseInt64, parseInteger, writeInteger } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import { HASH_EVENT, type KeyEvent } from '../../storage/keyspace/key-events.ts';
+import type { Hashes } from '../../storage/types/hash-value.ts';
 import { createHash, roomForPairs, storeHash, writeHash } from './hash-access.ts';
 
 const VALUE_NOT_INTEGER = 'ERR hash value is not an integer';

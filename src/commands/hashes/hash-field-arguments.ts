@@ -1,7 +1,7 @@
 /** `FIELDS numfields field …` and the deadlines of fields, with Redis's checks. Each function sends its own error reply. */
 
-import type { CommandContext } from '../../command-api/command-context.ts';
-import { ERR, invalidExpireTime } from '../../command-api/errors.ts';
+import type { CommandContext } from '../../engine/api/command-context.ts';
+import { ERR, invalidExpireTime } from '../../engine/api/errors.ts';
 import type { Args } from '../../resp/args.ts';
 import { parseLong } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';

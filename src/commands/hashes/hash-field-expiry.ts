@@ -5,13 +5,13 @@
  * has passed. The journal gets HPEXPIREAT, HPERSIST and HDEL of the changed fields.
  */
 
-import type { CommandContext } from '../../command-api/command-context.ts';
-import { ERR } from '../../command-api/errors.ts';
-import { NO_FIELD_DEADLINE } from '../../datatypes/hash-fields.ts';
-import type { Hashes } from '../../datatypes/hash-value.ts';
-import { HASH_EVENT } from '../../keyspace/key-events.ts';
+import type { CommandContext } from '../../engine/api/command-context.ts';
+import { ERR } from '../../engine/api/errors.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import { HASH_EVENT } from '../../storage/keyspace/key-events.ts';
+import { NO_FIELD_DEADLINE } from '../../storage/types/hash-fields.ts';
+import type { Hashes } from '../../storage/types/hash-value.ts';
 import { readHash, storeHash, writeHash } from './hash-access.ts';
 import { FieldBlock, fieldCount, fieldDeadline } from './hash-field-arguments.ts';
 

@@ -1,11 +1,11 @@
 /** HGETDEL, HGETEX and HSETEX. */
 
-import type { CommandContext } from '../../command-api/command-context.ts';
-import { ERR } from '../../command-api/errors.ts';
-import type { Hashes } from '../../datatypes/hash-value.ts';
-import { HASH_EVENT } from '../../keyspace/key-events.ts';
+import type { CommandContext } from '../../engine/api/command-context.ts';
+import { ERR } from '../../engine/api/errors.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import { HASH_EVENT } from '../../storage/keyspace/key-events.ts';
+import type { Hashes } from '../../storage/types/hash-value.ts';
 import { createHash, replyValueAt, roomForPairs, storeHash, writeHash } from './hash-access.ts';
 import { FieldBlock, fieldCount, fieldDeadline } from './hash-field-arguments.ts';
 import { FieldOutcomes, giveDeadline, persistField, roomForDeadlines } from './hash-field-expiry.ts';

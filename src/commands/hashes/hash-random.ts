@@ -1,10 +1,10 @@
 /** HRANDFIELD. Few distinct fields are drawn one by one until they differ; many are drawn from a list of all places. */
 
-import type { CommandContext } from '../../command-api/command-context.ts';
-import { drawnCount, drawRepeatedly, openDrawn, randomBelow } from '../../command-api/repeated-draws.ts';
-import type { Hashes } from '../../datatypes/hash-value.ts';
+import type { CommandContext } from '../../engine/api/command-context.ts';
+import { drawnCount, drawRepeatedly, openDrawn, randomBelow } from '../../engine/api/repeated-draws.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import type { Hashes } from '../../storage/types/hash-value.ts';
 import { readHash, replyValueAt } from './hash-access.ts';
 
 const LIST = 0;

@@ -1,10 +1,10 @@
 /** HGET, HMGET, HLEN, HSTRLEN, HEXISTS, HKEYS, HVALS and HGETALL. */
 
-import type { CommandContext } from '../../command-api/command-context.ts';
-import type { CompactList } from '../../datatypes/compact-list.ts';
-import type { Hashes } from '../../datatypes/hash-value.ts';
+import type { CommandContext } from '../../engine/api/command-context.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import type { CompactList } from '../../storage/types/compact-list.ts';
+import type { Hashes } from '../../storage/types/hash-value.ts';
 import { readHash, replyValueAt } from './hash-access.ts';
 
 const LIST = 0;

@@ -1,9 +1,9 @@
 /** How HSCAN walks a hash. */
 
-import type { CommandContext } from '../../command-api/command-context.ts';
-import type { MemberWalk } from '../../command-api/member-scan.ts';
-import type { Hashes } from '../../datatypes/hash-value.ts';
-import { TYPE_HASH } from '../../keyspace/entry.ts';
+import type { CommandContext } from '../../engine/api/command-context.ts';
+import type { MemberWalk } from '../../engine/api/member-scan.ts';
+import { TYPE_HASH } from '../../storage/keyspace/entry.ts';
+import type { Hashes } from '../../storage/types/hash-value.ts';
 import { openHash, replyValueAt } from './hash-access.ts';
 
 const LIST = 0;

@@ -1,11 +1,11 @@
 /** HSET, HMSET, HSETNX and HDEL. */
 
-import type { CommandContext } from '../../command-api/command-context.ts';
-import type { Hashes } from '../../datatypes/hash-value.ts';
-import { MAX_LATCHED_COPY_BYTES } from '../../keyspace/entry.ts';
-import { HASH_EVENT } from '../../keyspace/key-events.ts';
+import type { CommandContext } from '../../engine/api/command-context.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import { MAX_LATCHED_COPY_BYTES } from '../../storage/keyspace/entry.ts';
+import { HASH_EVENT } from '../../storage/keyspace/key-events.ts';
+import type { Hashes } from '../../storage/types/hash-value.ts';
 import { createHash, roomForPairs, storeHash, writeHash } from './hash-access.ts';
 
 // V8 compiles a module's own constants as immediate values

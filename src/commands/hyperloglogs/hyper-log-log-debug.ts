@@ -1,7 +1,11 @@
 /** PFDEBUG and PFSELFTEST. */
 
-import type { CommandContext } from '../../command-api/command-context.ts';
-import type { Session } from '../../command-api/session.ts';
+import type { CommandContext } from '../../engine/api/command-context.ts';
+import type { Session } from '../../engine/api/session.ts';
+import type { Args } from '../../resp/args.ts';
+import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import { KEEP_DEADLINE } from '../../storage/keyspace/entry.ts';
+import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 import {
   denseRegister,
   ElementPlace,
@@ -9,13 +13,9 @@ import {
   isDense,
   REGISTERS,
   setDenseRegister,
-} from '../../datatypes/hyper-log-log.ts';
-import { HyperLogLogScratch } from '../../datatypes/hyper-log-log-scratch.ts';
-import { RunWalk } from '../../datatypes/hyper-log-log-sparse.ts';
-import { KEEP_DEADLINE } from '../../keyspace/entry.ts';
-import type { Keyspace } from '../../keyspace/keyspace.ts';
-import type { Args } from '../../resp/args.ts';
-import type { ReplyWriter } from '../../resp/reply-writer.ts';
+} from '../../storage/types/hyper-log-log.ts';
+import { HyperLogLogScratch } from '../../storage/types/hyper-log-log-scratch.ts';
+import { RunWalk } from '../../storage/types/hyper-log-log-sparse.ts';
 import { storeBytes } from '../strings/string-value.ts';
 import { DAMAGED, openHyperLogLog } from './hyper-log-log-update.ts';
 

@@ -1,7 +1,12 @@
 /** PFADD, PFCOUNT and PFMERGE. PFADD changes dense values in place; everything else is computed in private memory and then stored. */
 
-import type { CommandContext } from '../../command-api/command-context.ts';
-import { ERR } from '../../command-api/errors.ts';
+import type { CommandContext } from '../../engine/api/command-context.ts';
+import { ERR } from '../../engine/api/errors.ts';
+import type { Args } from '../../resp/args.ts';
+import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import { KEEP_DEADLINE, TYPE_STRING } from '../../storage/keyspace/entry.ts';
+import { STRING_EVENT } from '../../storage/keyspace/key-events.ts';
+import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 import {
   denseRegister,
   ElementPlace,
@@ -14,20 +19,15 @@ import {
   rememberCardinality,
   rememberedCardinality,
   setDenseRegister,
-} from '../../datatypes/hyper-log-log.ts';
-import { HyperLogLogScratch } from '../../datatypes/hyper-log-log-scratch.ts';
+} from '../../storage/types/hyper-log-log.ts';
+import { HyperLogLogScratch } from '../../storage/types/hyper-log-log-scratch.ts';
 import {
   addSparse,
   MAX_SPARSE_BYTES,
   RAISE,
   raiseToSparse,
   sparseRegister,
-} from '../../datatypes/hyper-log-log-sparse.ts';
-import { KEEP_DEADLINE, TYPE_STRING } from '../../keyspace/entry.ts';
-import { STRING_EVENT } from '../../keyspace/key-events.ts';
-import type { Keyspace } from '../../keyspace/keyspace.ts';
-import type { Args } from '../../resp/args.ts';
-import type { ReplyWriter } from '../../resp/reply-writer.ts';
+} from '../../storage/types/hyper-log-log-sparse.ts';
 import { resize, storeBytes } from '../strings/string-value.ts';
 
 export const DAMAGED = 'INVALIDOBJ Corrupted HLL object detected';

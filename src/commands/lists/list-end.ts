@@ -1,7 +1,7 @@
 /** The two ends of a list, and what follows a removal of elements. */
-import type { CommandContext } from '../../command-api/command-context.ts';
-import { GENERIC_EVENT, type KeyEvent, LIST_EVENT } from '../../keyspace/key-events.ts';
+import type { CommandContext } from '../../engine/api/command-context.ts';
 import type { Args } from '../../resp/args.ts';
+import { GENERIC_EVENT, type KeyEvent, LIST_EVENT } from '../../storage/keyspace/key-events.ts';
 
 export const HEAD = false;
 export const TAIL = true;

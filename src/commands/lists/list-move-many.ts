@@ -6,13 +6,13 @@
  *
  * The journal gets a pop and a push, because Redis 7 does not know the command.
  */
-import type { CommandContext } from '../../command-api/command-context.ts';
-import { ERR } from '../../command-api/errors.ts';
-import { typedWrite } from '../../command-api/typed-entry.ts';
-import { ScoreCollector } from '../../datatypes/score-collector.ts';
-import { NO_DEADLINE, TYPE_LIST } from '../../keyspace/entry.ts';
+import type { CommandContext } from '../../engine/api/command-context.ts';
+import { ERR } from '../../engine/api/errors.ts';
+import { typedWrite } from '../../engine/api/typed-entry.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import { NO_DEADLINE, TYPE_LIST } from '../../storage/keyspace/entry.ts';
+import { ScoreCollector } from '../../storage/types/score-collector.ts';
 import { atLeastArgument } from '../sorted-sets/sorted-set-arguments.ts';
 import { popEvent, pushEvent, settleRemoval, tailArgument } from './list-end.ts';
 import { effectPop } from './list-remove.ts';

@@ -1,11 +1,11 @@
 /** LMOVE and RPOPLPUSH; `moveElement` also serves BLMOVE and BRPOPLPUSH. */
 
-import type { CommandContext } from '../../command-api/command-context.ts';
-import { ERR } from '../../command-api/errors.ts';
-import { typedWrite } from '../../command-api/typed-entry.ts';
-import { TYPE_LIST } from '../../keyspace/entry.ts';
+import type { CommandContext } from '../../engine/api/command-context.ts';
+import { ERR } from '../../engine/api/errors.ts';
+import { typedWrite } from '../../engine/api/typed-entry.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import { TYPE_LIST } from '../../storage/keyspace/entry.ts';
 import { popEvent, pushEvent, settleRemoval, tailArgument } from './list-end.ts';
 import { pushBytes } from './list-push.ts';
 import { effectPop } from './list-remove.ts';

@@ -1,13 +1,13 @@
 /** LPUSH, RPUSH, LPUSHX, RPUSHX, LINSERT and LSET. */
 
-import type { CommandContext } from '../../command-api/command-context.ts';
-import { ERR } from '../../command-api/errors.ts';
-import { longArgument } from '../../command-api/integer-arguments.ts';
-import { typedWrite } from '../../command-api/typed-entry.ts';
-import { NO_DEADLINE, TYPE_LIST } from '../../keyspace/entry.ts';
-import { LIST_EVENT } from '../../keyspace/key-events.ts';
+import type { CommandContext } from '../../engine/api/command-context.ts';
+import { ERR } from '../../engine/api/errors.ts';
+import { longArgument } from '../../engine/api/integer-arguments.ts';
+import { typedWrite } from '../../engine/api/typed-entry.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import { NO_DEADLINE, TYPE_LIST } from '../../storage/keyspace/entry.ts';
+import { LIST_EVENT } from '../../storage/keyspace/key-events.ts';
 import { pushEvent } from './list-end.ts';
 
 const INDEX_OUT_OF_RANGE = 'ERR index out of range';

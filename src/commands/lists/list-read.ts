@@ -1,15 +1,15 @@
 /** LLEN, LINDEX, LRANGE and LPOS. */
 
-import type { CommandContext } from '../../command-api/command-context.ts';
-import { ERR } from '../../command-api/errors.ts';
-import { longArgument } from '../../command-api/integer-arguments.ts';
-import { typedRead } from '../../command-api/typed-entry.ts';
-import type { ElementReader } from '../../datatypes/element-reader.ts';
-import type { Lists } from '../../datatypes/list-value.ts';
-import { TYPE_LIST } from '../../keyspace/entry.ts';
+import type { CommandContext } from '../../engine/api/command-context.ts';
+import { ERR } from '../../engine/api/errors.ts';
+import { longArgument } from '../../engine/api/integer-arguments.ts';
+import { typedRead } from '../../engine/api/typed-entry.ts';
 import type { Args } from '../../resp/args.ts';
 import { parseInt64 } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import { TYPE_LIST } from '../../storage/keyspace/entry.ts';
+import type { ElementReader } from '../../storage/types/element-reader.ts';
+import type { Lists } from '../../storage/types/list-value.ts';
 import { atLeastArgument } from '../sorted-sets/sorted-set-arguments.ts';
 
 const RANK_ZERO =

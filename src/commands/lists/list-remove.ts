@@ -1,15 +1,15 @@
 /** LPOP, RPOP, LMPOP, LREM and LTRIM, and the parts of them that BLPOP, BRPOP and BLMPOP use. */
 
-import type { CommandContext } from '../../command-api/command-context.ts';
-import { ERR } from '../../command-api/errors.ts';
-import { longArgument } from '../../command-api/integer-arguments.ts';
-import { typedWrite } from '../../command-api/typed-entry.ts';
-import { LIST_ENCODING } from '../../datatypes/list-value.ts';
-import { TYPE_LIST } from '../../keyspace/entry.ts';
-import { GENERIC_EVENT, LIST_EVENT } from '../../keyspace/key-events.ts';
-import type { Keyspace } from '../../keyspace/keyspace.ts';
+import type { CommandContext } from '../../engine/api/command-context.ts';
+import { ERR } from '../../engine/api/errors.ts';
+import { longArgument } from '../../engine/api/integer-arguments.ts';
+import { typedWrite } from '../../engine/api/typed-entry.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import { TYPE_LIST } from '../../storage/keyspace/entry.ts';
+import { GENERIC_EVENT, LIST_EVENT } from '../../storage/keyspace/key-events.ts';
+import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
+import { LIST_ENCODING } from '../../storage/types/list-value.ts';
 import { atLeastArgument } from '../sorted-sets/sorted-set-arguments.ts';
 import { popEvent, settleRemoval, tailArgument } from './list-end.ts';
 import { replyElement } from './list-read.ts';

@@ -1,8 +1,8 @@
 /** Publish and subscribe commands. */
 
-import type { CommandDocArgument, CommandSpec, FlagName, KeySpec } from '../../command-api/spec.ts';
-import { commandFamily, container, optional, several, text } from '../../command-api/spec-parts.ts';
-import { TOPIC } from '../../pubsub/subscription-registry.ts';
+import type { CommandDocArgument, CommandSpec, FlagName, KeySpec } from '../../engine/api/spec.ts';
+import { commandFamily, container, optional, several, text } from '../../engine/api/spec-parts.ts';
+import { TOPIC } from '../../engine/pubsub/subscription-registry.ts';
 import { helpCommand } from '../server/help-command.ts';
 import { countPatterns, PUBSUB_HELP, publish, replyChannels, replyCounts, subscribe, unsubscribe } from './pubsub.ts';
 

@@ -1,13 +1,13 @@
-/** SUBSCRIBE and its variants, PUBLISH, PUBSUB and MONITOR. src/pubsub delivers the messages. */
+/** SUBSCRIBE and its variants, PUBLISH, PUBSUB and MONITOR. src/engine/pubsub delivers the messages. */
 
-import { wrongFormError } from '../../command-api/errors.ts';
-import type { Session } from '../../command-api/session.ts';
-import { globMatch } from '../../keyspace/glob.ts';
-import { shardOfSlot, slotOf } from '../../keyspace/slot.ts';
-import { EVENT } from '../../pubsub/event-log.ts';
-import { TOPIC } from '../../pubsub/subscription-registry.ts';
+import { wrongFormError } from '../../engine/api/errors.ts';
+import type { Session } from '../../engine/api/session.ts';
+import { EVENT } from '../../engine/pubsub/event-log.ts';
+import { TOPIC } from '../../engine/pubsub/subscription-registry.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import { globMatch } from '../../storage/keyspace/glob.ts';
+import { shardOfSlot, slotOf } from '../../storage/keyspace/slot.ts';
 
 const NAME_TOO_LONG = 'ERR the name of a channel is too long';
 const MESSAGE_TOO_LONG = 'ERR the message is too long to be published';

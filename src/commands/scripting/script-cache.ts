@@ -1,11 +1,11 @@
 /** SCRIPT and its subcommands. */
 
-import { COUNTER } from '../../admin/server-counters.ts';
-import { busyError } from '../../command-api/errors.ts';
-import type { Session } from '../../command-api/session.ts';
+import { busyError } from '../../engine/api/errors.ts';
+import type { Session } from '../../engine/api/session.ts';
+import { scriptSha, shaOfArgument } from '../../engine/scripting/script-sha.ts';
+import { COUNTER } from '../../engine/stats/server-counters.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
-import { scriptSha, shaOfArgument } from '../../scripting/script-sha.ts';
 
 const NOTHING_RUNS = 'NOTBUSY No scripts in execution right now.';
 const HAS_WRITTEN =

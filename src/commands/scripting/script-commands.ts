@@ -1,6 +1,6 @@
-/** Commands for scripts and functions. src/dispatch/scripts.ts runs EVAL and FCALL. */
+/** Commands for scripts and functions. src/engine/dispatch/scripts.ts runs EVAL and FCALL. */
 
-import type { CommandSpec, FlagName, KeyFlag } from '../../command-api/spec.ts';
+import type { CommandSpec, FlagName, KeyFlag } from '../../engine/api/spec.ts';
 import {
   commandFamily,
   container,
@@ -13,8 +13,8 @@ import {
   several,
   text,
   token,
-} from '../../command-api/spec-parts.ts';
-import { RUNS } from '../../scripting/script-store.ts';
+} from '../../engine/api/spec-parts.ts';
+import { RUNS } from '../../engine/scripting/script-store.ts';
 import { helpCommand } from '../server/help-command.ts';
 import {
   functionDelete,

@@ -1,8 +1,8 @@
 /** COMMAND DOCS, from the specs of the commands. */
 
-import type { Command } from '../../command-api/command.ts';
-import type { Session } from '../../command-api/session.ts';
-import type { CommandDocArgument } from '../../command-api/spec.ts';
+import type { Command } from '../../engine/api/command.ts';
+import type { Session } from '../../engine/api/session.ts';
+import type { CommandDocArgument } from '../../engine/api/spec.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 

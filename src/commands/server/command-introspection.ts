@@ -1,13 +1,13 @@
 /** COMMAND and its subcommands COUNT, INFO, LIST, GETKEYS and GETKEYSANDFLAGS. */
 
-import { CATEGORIES, type Command, type CommandTable, unknownSubcommandError } from '../../command-api/command.ts';
-import { keysWithSpecs } from '../../command-api/command-keys.ts';
-import { ERR } from '../../command-api/errors.ts';
-import type { Session } from '../../command-api/session.ts';
-import { FLAG, type FlagName, type KeyFlag, type KeySpec } from '../../command-api/spec.ts';
-import { globMatch } from '../../keyspace/glob.ts';
+import { CATEGORIES, type Command, type CommandTable, unknownSubcommandError } from '../../engine/api/command.ts';
+import { keysWithSpecs } from '../../engine/api/command-keys.ts';
+import { ERR } from '../../engine/api/errors.ts';
+import type { Session } from '../../engine/api/session.ts';
+import { FLAG, type FlagName, type KeyFlag, type KeySpec } from '../../engine/api/spec.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import { globMatch } from '../../storage/keyspace/glob.ts';
 
 /** The flags that COMMAND INFO shows, in its order. */
 const SHOWN_FLAGS: readonly FlagName[] = [

@@ -1,13 +1,13 @@
 /** CONFIG. */
-import { missingPortError } from '../../admin/listeners.ts';
-import { COUNTER_NAMES, KEPT_COUNTERS } from '../../admin/server-counters.ts';
-import { configGet, configSet, hasNoEffect, opensSockets } from '../../admin/settings-config.ts';
-import { ERR } from '../../command-api/errors.ts';
-import { isLocal } from '../../command-api/local-client.ts';
-import type { Session } from '../../command-api/session.ts';
-import { globMatch } from '../../keyspace/glob.ts';
+import { missingPortError } from '../../config/listeners.ts';
+import { configGet, configSet, hasNoEffect, opensSockets } from '../../config/settings-config.ts';
+import { ERR } from '../../engine/api/errors.ts';
+import { isLocal } from '../../engine/api/local-client.ts';
+import type { Session } from '../../engine/api/session.ts';
+import { COUNTER_NAMES, KEPT_COUNTERS } from '../../engine/stats/server-counters.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import { globMatch } from '../../storage/keyspace/glob.ts';
 import { usageConflict } from './key-usage-setting.ts';
 
 /** Applying these settings only checks them and needs no latch, so EXEC can reply with the error. */

@@ -1,8 +1,8 @@
 /** DEBUG. Its subcommands are commands of their own because some need latches; COMMAND does not show them. */
 
-import type { CommandSpec, DataHandler, FlagName, SessionHandler } from '../../command-api/spec.ts';
-import { keysFrom, oneKey } from '../../command-api/spec-parts.ts';
-import { debugClusterLink, debugDropPackets } from '../cluster/cluster-changes.ts';
+import type { CommandSpec, DataHandler, FlagName, SessionHandler } from '../../engine/api/spec.ts';
+import { keysFrom, oneKey } from '../../engine/api/spec-parts.ts';
+import { debugClusterLink, debugDropPackets } from '../../features/cluster/commands/cluster-changes.ts';
 import {
   debug,
   debugChangeReplId,

@@ -2,10 +2,11 @@
  * Digests of single keys and of the whole data set: the same 20 bytes as in Redis. Tests use them to compare the data of two servers.
  */
 import { hash } from 'node:crypto';
-import type { CommandContext } from '../../command-api/command-context.ts';
-import { wrongFormError } from '../../command-api/errors.ts';
-import type { ElementReader } from '../../datatypes/element-reader.ts';
-import { SetCursor } from '../../datatypes/set-value.ts';
+import type { CommandContext } from '../../engine/api/command-context.ts';
+import { wrongFormError } from '../../engine/api/errors.ts';
+import type { Args } from '../../resp/args.ts';
+import { formatG17 } from '../../resp/numbers.ts';
+import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import {
   NO_DEADLINE,
   TYPE_HASH,
@@ -14,11 +15,10 @@ import {
   TYPE_SORTED_SET,
   TYPE_STREAM,
   TYPE_STRING,
-} from '../../keyspace/entry.ts';
-import type { Keyspace } from '../../keyspace/keyspace.ts';
-import type { Args } from '../../resp/args.ts';
-import { formatG17 } from '../../resp/numbers.ts';
-import type { ReplyWriter } from '../../resp/reply-writer.ts';
+} from '../../storage/keyspace/entry.ts';
+import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
+import type { ElementReader } from '../../storage/types/element-reader.ts';
+import { SetCursor } from '../../storage/types/set-value.ts';
 import { forEachEntry } from '../generic/keys-scan.ts';
 import { MAX_ID, ZERO_ID } from '../streams/stream-arguments.ts';
 

@@ -1,11 +1,11 @@
 /** DEBUG POPULATE: creates many keys for tests. */
 
-import type { CommandContext } from '../../command-api/command-context.ts';
-import { ERR, wrongFormError } from '../../command-api/errors.ts';
-import { NO_DEADLINE } from '../../keyspace/entry.ts';
+import type { CommandContext } from '../../engine/api/command-context.ts';
+import { ERR, wrongFormError } from '../../engine/api/errors.ts';
 import type { Args } from '../../resp/args.ts';
 import { parseInteger } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import { NO_DEADLINE } from '../../storage/keyspace/entry.ts';
 
 /** An upper bound for the memory and journal bytes of a key, without those of key and value. */
 const EXTRA_BYTES = 1024;

@@ -1,14 +1,14 @@
 /** DEBUG: commands for tests and debugging. */
 
-import type { CommandContext } from '../../command-api/command-context.ts';
-import { ERR, wrongFormError } from '../../command-api/errors.ts';
-import { replyHelp } from '../../command-api/help-reply.ts';
-import type { Session } from '../../command-api/session.ts';
-import { globMatch } from '../../keyspace/glob.ts';
-import { newHistoryId } from '../../replication/history-id.ts';
+import type { CommandContext } from '../../engine/api/command-context.ts';
+import { ERR, wrongFormError } from '../../engine/api/errors.ts';
+import { replyHelp } from '../../engine/api/help-reply.ts';
+import type { Session } from '../../engine/api/session.ts';
 import type { Args } from '../../resp/args.ts';
 import { parseFloatStrict, parseInteger } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import { newHistoryId } from '../../storage/backlog/history-id.ts';
+import { globMatch } from '../../storage/keyspace/glob.ts';
 import { encodingName } from '../generic/object.ts';
 
 /** DEBUG with an unknown subcommand. */

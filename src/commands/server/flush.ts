@@ -1,12 +1,12 @@
 /** DBSIZE, FLUSHDB, FLUSHALL and SWAPDB, under all latches. The journal of each shard has them; its replay runs them for that shard. */
 
-import type { CommandContext } from '../../command-api/command-context.ts';
-import { ERR } from '../../command-api/errors.ts';
-import { int32Argument } from '../../command-api/integer-arguments.ts';
-import { reportedSpaces } from '../../command-api/reported-shards.ts';
-import type { Keyspace } from '../../keyspace/keyspace.ts';
+import type { CommandContext } from '../../engine/api/command-context.ts';
+import { ERR } from '../../engine/api/errors.ts';
+import { int32Argument } from '../../engine/api/integer-arguments.ts';
+import { reportedSpaces } from '../../engine/api/reported-shards.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 
 export function dbsize(ctx: CommandContext, _args: Args, reply: ReplyWriter): void {
   let keys = 0;

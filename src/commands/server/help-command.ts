@@ -1,5 +1,5 @@
-import { replyHelp } from '../../command-api/help-reply.ts';
-import type { CommandGroup, CommandSpec } from '../../command-api/spec.ts';
+import { replyHelp } from '../../engine/api/help-reply.ts';
+import type { CommandGroup, CommandSpec } from '../../engine/api/spec.ts';
 
 /** The HELP subcommand of `container`; `lines` as for replyHelp. */
 export function helpCommand(

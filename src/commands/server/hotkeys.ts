@@ -1,8 +1,9 @@
 /** HOTKEYS of Redis 8.6: the keys that take most time and traffic. */
-import { unixMsOf } from '../../admin/info-source.ts';
-import { ERR } from '../../command-api/errors.ts';
-import type { HotKeysOptions } from '../../command-api/hot-keys.ts';
-import type { Session } from '../../command-api/session.ts';
+
+import { ERR } from '../../engine/api/errors.ts';
+import type { HotKeysOptions } from '../../engine/api/hot-keys.ts';
+import type { Session } from '../../engine/api/session.ts';
+import { unixMsOf } from '../../engine/stats/info-source.ts';
 import type { Args } from '../../resp/args.ts';
 import { parseLong } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';

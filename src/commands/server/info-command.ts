@@ -1,7 +1,8 @@
 /** INFO. */
-import { infoText } from '../../admin/info.ts';
-import { infoCommands } from '../../command-api/info-commands.ts';
-import type { Session } from '../../command-api/session.ts';
+
+import { infoCommands } from '../../engine/api/info-commands.ts';
+import type { Session } from '../../engine/api/session.ts';
+import { infoText } from '../../engine/stats/info.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 

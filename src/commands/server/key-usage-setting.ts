@@ -1,8 +1,8 @@
 /** How the use of keys is recorded. The settings maxmemory-policy and memory-rule decide it together, because a key has only one record. */
-import type { SettingsStore } from '../../admin/settings-store.ts';
-import { GENERAL_POLICY, MemoryRules } from '../../command-api/memory-rules.ts';
-import { CHOICE, evictionPolicy } from '../../keyspace/eviction-policy.ts';
-import { type KeyUsage, USAGE } from '../../keyspace/key-usage.ts';
+import type { SettingsStore } from '../../config/settings-store.ts';
+import { GENERAL_POLICY, MemoryRules } from '../../engine/api/memory-rules.ts';
+import { CHOICE, evictionPolicy } from '../../storage/keyspace/eviction-policy.ts';
+import { type KeyUsage, USAGE } from '../../storage/keyspace/key-usage.ts';
 
 /** The policies that choose by use: that of maxmemory first, then those of the rules. */
 function policiesByUse(settings: SettingsStore): { name: string; usage: number }[] {

@@ -1,6 +1,6 @@
 /** SLOWLOG, COMMANDLOG, HOTKEYS and LATENCY. */
 
-import type { CommandSpec, FlagName, SessionHandler } from '../../command-api/spec.ts';
+import type { CommandSpec, FlagName, SessionHandler } from '../../engine/api/spec.ts';
 import {
   block,
   commandFamily,
@@ -13,7 +13,7 @@ import {
   several,
   text,
   token,
-} from '../../command-api/spec-parts.ts';
+} from '../../engine/api/spec-parts.ts';
 import { helpCommand } from './help-command.ts';
 import { HOTKEYS_HELP, hotkeysGet, hotkeysReset, hotkeysStart, hotkeysStop } from './hotkeys.ts';
 import {

@@ -1,6 +1,7 @@
 /** The texts of LATENCY GRAPH and LATENCY DOCTOR. */
-import type { LatencyEvent, LatencySeries } from '../../admin/latency-events.ts';
-import type { SettingsStore } from '../../admin/settings-store.ts';
+
+import type { SettingsStore } from '../../config/settings-store.ts';
+import type { LatencyEvent, LatencySeries } from '../../engine/stats/latency-events.ts';
 
 const GRAPH_COLUMNS = 80;
 /** Characters for the height of a column within a line, the lowest first. */

@@ -1,7 +1,8 @@
 /** LATENCY: slow events by kind, and histograms of the commands. */
-import type { LatencySeries } from '../../admin/latency-events.ts';
-import type { Command } from '../../command-api/command.ts';
-import type { Session } from '../../command-api/session.ts';
+
+import type { Command } from '../../engine/api/command.ts';
+import type { Session } from '../../engine/api/session.ts';
+import type { LatencySeries } from '../../engine/stats/latency-events.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { latencyGraphText, latencyReport } from './latency-report.ts';

@@ -3,9 +3,9 @@
  * read without latches, so those of different shards are not from the same moment.
  */
 
-import { arenaBytes, tableBytes } from '../../admin/info.ts';
-import { residentBytes } from '../../admin/resident-memory.ts';
-import type { ServerContext, Session } from '../../command-api/session.ts';
+import type { ServerContext, Session } from '../../engine/api/session.ts';
+import { arenaBytes, tableBytes } from '../../engine/stats/info.ts';
+import { residentBytes } from '../../engine/stats/resident-memory.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 

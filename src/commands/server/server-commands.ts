@@ -1,6 +1,6 @@
 /** Commands about the server and whole databases. */
 
-import type { CommandDocArgument, CommandSpec, FlagName, SessionHandler } from '../../command-api/spec.ts';
+import type { CommandDocArgument, CommandSpec, FlagName, SessionHandler } from '../../engine/api/spec.ts';
 import {
   block,
   commandFamily,
@@ -16,7 +16,7 @@ import {
   several,
   text,
   token,
-} from '../../command-api/spec-parts.ts';
+} from '../../engine/api/spec-parts.ts';
 import { pastDbsize } from '../generic/past-keys.ts';
 import { monitor } from '../pubsub/pubsub.ts';
 import { commandDocs } from './command-docs.ts';

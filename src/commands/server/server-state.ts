@@ -1,8 +1,9 @@
 /** TIME, LASTSAVE, BGSAVE, LOLWUT and SHUTDOWN. */
-import { SAVE } from '../../admin/save-state.ts';
-import { REDIS_VERSION } from '../../admin/version.ts';
-import { ERR } from '../../command-api/errors.ts';
-import type { Session } from '../../command-api/session.ts';
+
+import { REDIS_VERSION } from '../../config/version.ts';
+import { ERR } from '../../engine/api/errors.ts';
+import type { Session } from '../../engine/api/session.ts';
+import { SAVE } from '../../engine/stats/save-state.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { busyRefusal } from '../scripting/script-cache.ts';

@@ -1,6 +1,6 @@
 /** The settings that limit the compact encodings. */
-import type { SettingsStore } from '../../admin/settings-store.ts';
-import type { SizeLimits } from '../../datatypes/size-limits.ts';
+import type { SettingsStore } from '../../config/settings-store.ts';
+import type { SizeLimits } from '../../storage/types/size-limits.ts';
 
 /** Copies the settings for this thread. Called after every change of a setting. */
 export function readSizeLimits(settings: SettingsStore, limits: SizeLimits): void {

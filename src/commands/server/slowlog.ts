@@ -1,7 +1,8 @@
 /** SLOWLOG of Redis, and COMMANDLOG of Valkey, which also has large requests and replies. */
-import { SLOWLOG_SLOTS, type SlowLog } from '../../admin/slow-log.ts';
-import { wrongFormError } from '../../command-api/errors.ts';
-import type { Session } from '../../command-api/session.ts';
+
+import { wrongFormError } from '../../engine/api/errors.ts';
+import type { Session } from '../../engine/api/session.ts';
+import { SLOWLOG_SLOTS, type SlowLog } from '../../engine/stats/slow-log.ts';
 import type { Args } from '../../resp/args.ts';
 import { parseLong } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';

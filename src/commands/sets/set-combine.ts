@@ -2,15 +2,15 @@
  * SINTER, SUNION, SDIFF, their STORE forms, SINTERCARD, SUNIONCARD and SDIFFCARD. The STORE forms collect the result in private memory before they change a key.
  */
 
-import type { CommandContext } from '../../command-api/command-context.ts';
-import { ERR } from '../../command-api/errors.ts';
-import { ElementPlace, HeightHistogram, REGISTERS } from '../../datatypes/hyper-log-log.ts';
-import { ScoreCollector } from '../../datatypes/score-collector.ts';
-import { SET_ENCODING, SetCursor, type Sets } from '../../datatypes/set-value.ts';
-import { TYPE_SET } from '../../keyspace/entry.ts';
-import { SET_EVENT } from '../../keyspace/key-events.ts';
+import type { CommandContext } from '../../engine/api/command-context.ts';
+import { ERR } from '../../engine/api/errors.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import { TYPE_SET } from '../../storage/keyspace/entry.ts';
+import { SET_EVENT } from '../../storage/keyspace/key-events.ts';
+import { ElementPlace, HeightHistogram, REGISTERS } from '../../storage/types/hyper-log-log.ts';
+import { ScoreCollector } from '../../storage/types/score-collector.ts';
+import { SET_ENCODING, SetCursor, type Sets } from '../../storage/types/set-value.ts';
 import { atLeastArgument } from '../sorted-sets/sorted-set-arguments.ts';
 import { replyMembers } from './set-read.ts';
 import { storeMembers } from './set-store.ts';

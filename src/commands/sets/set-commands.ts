@@ -1,7 +1,7 @@
 /** Set commands. */
 
-import { scanMembers } from '../../command-api/member-scan.ts';
-import type { CommandDocArgument, CommandSpec, DataHandler, KeySpec } from '../../command-api/spec.ts';
+import { scanMembers } from '../../engine/api/member-scan.ts';
+import type { CommandDocArgument, CommandSpec, DataHandler, KeySpec } from '../../engine/api/spec.ts';
 import {
   commandFamily,
   integer,
@@ -16,7 +16,7 @@ import {
   SCAN_ARGUMENTS,
   several,
   text,
-} from '../../command-api/spec-parts.ts';
+} from '../../engine/api/spec-parts.ts';
 import {
   sdiff,
   sdiffcard,

@@ -1,14 +1,14 @@
 /** SPOP and SRANDMEMBER. Every member has the same probability. */
 
-import type { CommandContext } from '../../command-api/command-context.ts';
-import { ERR } from '../../command-api/errors.ts';
-import { drawnCount, drawRepeatedly } from '../../command-api/repeated-draws.ts';
-import { typedRead, typedWrite } from '../../command-api/typed-entry.ts';
-import { SET_ENCODING, SetCursor, type Sets } from '../../datatypes/set-value.ts';
-import { TYPE_SET } from '../../keyspace/entry.ts';
-import { GENERIC_EVENT, SET_EVENT } from '../../keyspace/key-events.ts';
+import type { CommandContext } from '../../engine/api/command-context.ts';
+import { ERR } from '../../engine/api/errors.ts';
+import { drawnCount, drawRepeatedly } from '../../engine/api/repeated-draws.ts';
+import { typedRead, typedWrite } from '../../engine/api/typed-entry.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import { TYPE_SET } from '../../storage/keyspace/entry.ts';
+import { GENERIC_EVENT, SET_EVENT } from '../../storage/keyspace/key-events.ts';
+import { SET_ENCODING, SetCursor, type Sets } from '../../storage/types/set-value.ts';
 import { atLeastArgument } from '../sorted-sets/sorted-set-arguments.ts';
 import { replyMembers } from './set-read.ts';
 import { settleRemoval } from './set-store.ts';

@@ -1,11 +1,11 @@
 /** SISMEMBER, SMISMEMBER, SCARD and SMEMBERS. */
 
-import type { CommandContext } from '../../command-api/command-context.ts';
-import { typedRead } from '../../command-api/typed-entry.ts';
-import { SetCursor, type Sets } from '../../datatypes/set-value.ts';
-import { TYPE_SET } from '../../keyspace/entry.ts';
+import type { CommandContext } from '../../engine/api/command-context.ts';
+import { typedRead } from '../../engine/api/typed-entry.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import { TYPE_SET } from '../../storage/keyspace/entry.ts';
+import { SetCursor, type Sets } from '../../storage/types/set-value.ts';
 
 const cursor = new SetCursor();
 

@@ -1,8 +1,8 @@
 /** How SSCAN walks a set. */
 
-import type { MemberWalk } from '../../command-api/member-scan.ts';
-import { SET_ENCODING, SetCursor, type Sets } from '../../datatypes/set-value.ts';
-import { TYPE_SET } from '../../keyspace/entry.ts';
+import type { MemberWalk } from '../../engine/api/member-scan.ts';
+import { TYPE_SET } from '../../storage/keyspace/entry.ts';
+import { SET_ENCODING, SetCursor, type Sets } from '../../storage/types/set-value.ts';
 
 const members = new SetCursor();
 let sets: Sets;

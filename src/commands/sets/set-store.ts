@@ -1,12 +1,12 @@
 /** Shared by the set commands: reserve memory, create a set, store a whole new one, remove an empty one. */
 
-import type { CommandContext } from '../../command-api/command-context.ts';
-import { ERR } from '../../command-api/errors.ts';
-import type { ScoreCollector } from '../../datatypes/score-collector.ts';
-import { SET_ENCODING, type Sets } from '../../datatypes/set-value.ts';
-import { NO_DEADLINE, TYPE_SET } from '../../keyspace/entry.ts';
-import { GENERIC_EVENT, type KeyEvent } from '../../keyspace/key-events.ts';
+import type { CommandContext } from '../../engine/api/command-context.ts';
+import { ERR } from '../../engine/api/errors.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import { NO_DEADLINE, TYPE_SET } from '../../storage/keyspace/entry.ts';
+import { GENERIC_EVENT, type KeyEvent } from '../../storage/keyspace/key-events.ts';
+import type { ScoreCollector } from '../../storage/types/score-collector.ts';
+import { SET_ENCODING, type Sets } from '../../storage/types/set-value.ts';
 
 /** The memory that is reserved for every write command suffices for this much. */
 const FEW_MEMBERS = 64;

@@ -1,13 +1,13 @@
 /** SADD, SREM and SMOVE. */
 
-import type { CommandContext } from '../../command-api/command-context.ts';
-import { ERR } from '../../command-api/errors.ts';
-import { typedWrite } from '../../command-api/typed-entry.ts';
-import { MAX_SET_MEMBER_BYTES } from '../../datatypes/set-value.ts';
-import { TYPE_SET } from '../../keyspace/entry.ts';
-import { SET_EVENT } from '../../keyspace/key-events.ts';
+import type { CommandContext } from '../../engine/api/command-context.ts';
+import { ERR } from '../../engine/api/errors.ts';
+import { typedWrite } from '../../engine/api/typed-entry.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import { TYPE_SET } from '../../storage/keyspace/entry.ts';
+import { SET_EVENT } from '../../storage/keyspace/key-events.ts';
+import { MAX_SET_MEMBER_BYTES } from '../../storage/types/set-value.ts';
 import { createSet, reserveMembers, settleRemoval } from './set-store.ts';
 
 const MEMBER_TOO_LONG = `ERR member is too long: ${MAX_SET_MEMBER_BYTES} bytes at most`;

@@ -1,15 +1,15 @@
 /** ZADD and ZINCRBY. */
 
-import type { CommandContext } from '../../command-api/command-context.ts';
-import { ERR } from '../../command-api/errors.ts';
-import { typedWrite } from '../../command-api/typed-entry.ts';
-import { MAX_MEMBER_BYTES } from '../../datatypes/sorted-set-index.ts';
-import { ADD_FLAG, ADD_RESULT } from '../../datatypes/sorted-set-value.ts';
-import { NO_DEADLINE, TYPE_SORTED_SET } from '../../keyspace/entry.ts';
-import { SORTED_SET_EVENT } from '../../keyspace/key-events.ts';
+import type { CommandContext } from '../../engine/api/command-context.ts';
+import { ERR } from '../../engine/api/errors.ts';
+import { typedWrite } from '../../engine/api/typed-entry.ts';
 import type { Args } from '../../resp/args.ts';
 import { parseFloatStrict } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import { NO_DEADLINE, TYPE_SORTED_SET } from '../../storage/keyspace/entry.ts';
+import { SORTED_SET_EVENT } from '../../storage/keyspace/key-events.ts';
+import { MAX_MEMBER_BYTES } from '../../storage/types/sorted-set-index.ts';
+import { ADD_FLAG, ADD_RESULT } from '../../storage/types/sorted-set-value.ts';
 import { reserveMembers } from './sorted-set-store.ts';
 
 const { increment: INCREMENT, onlyNew: ONLY_NEW, onlyPresent: ONLY_PRESENT } = ADD_FLAG;

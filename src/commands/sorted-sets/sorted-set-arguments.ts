@@ -1,9 +1,9 @@
 /** Parsers of ranges and numbers. They write the error reply themselves. */
 
-import { longArgument } from '../../command-api/integer-arguments.ts';
-import type { LexRange, ScoreRange } from '../../datatypes/score-range.ts';
+import { longArgument } from '../../engine/api/integer-arguments.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import type { LexRange, ScoreRange } from '../../storage/types/score-range.ts';
 
 /** As longArgument, at least `min`. */
 export function atLeastArgument(args: Args, index: number, min: number, reply: ReplyWriter, errorText: string): number {

@@ -4,14 +4,14 @@
  */
 
 import { HEAP_SHARE } from '../../../native-free-shm/heap-budget.ts';
-import type { CommandContext } from '../../command-api/command-context.ts';
-import { ERR } from '../../command-api/errors.ts';
-import { longArgument } from '../../command-api/integer-arguments.ts';
-import { ScoreCollector } from '../../datatypes/score-collector.ts';
-import type { KeyEvent } from '../../keyspace/key-events.ts';
+import type { CommandContext } from '../../engine/api/command-context.ts';
+import { ERR } from '../../engine/api/errors.ts';
+import { longArgument } from '../../engine/api/integer-arguments.ts';
 import type { Args } from '../../resp/args.ts';
 import { parseFloatStrict } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import type { KeyEvent } from '../../storage/keyspace/key-events.ts';
+import { ScoreCollector } from '../../storage/types/score-collector.ts';
 import { atLeastArgument } from './sorted-set-arguments.ts';
 import { CombineInput, type ElementVisitor } from './sorted-set-inputs.ts';
 import { storeCollected } from './sorted-set-store.ts';

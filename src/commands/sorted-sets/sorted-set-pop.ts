@@ -1,13 +1,13 @@
 /** ZPOPMIN, ZPOPMAX, ZMPOP, and what they share with the blocking commands. */
 
-import type { CommandContext } from '../../command-api/command-context.ts';
-import { ERR } from '../../command-api/errors.ts';
-import { typedWrite } from '../../command-api/typed-entry.ts';
-import type { SortedSets } from '../../datatypes/sorted-set-value.ts';
-import { TYPE_SORTED_SET } from '../../keyspace/entry.ts';
-import { SORTED_SET_EVENT } from '../../keyspace/key-events.ts';
+import type { CommandContext } from '../../engine/api/command-context.ts';
+import { ERR } from '../../engine/api/errors.ts';
+import { typedWrite } from '../../engine/api/typed-entry.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import { TYPE_SORTED_SET } from '../../storage/keyspace/entry.ts';
+import { SORTED_SET_EVENT } from '../../storage/keyspace/key-events.ts';
+import type { SortedSets } from '../../storage/types/sorted-set-value.ts';
 import { atLeastArgument } from './sorted-set-arguments.ts';
 import { settleRemoval } from './sorted-set-store.ts';
 

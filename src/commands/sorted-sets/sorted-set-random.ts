@@ -1,12 +1,12 @@
 /** ZRANDMEMBER. */
 
-import type { CommandContext } from '../../command-api/command-context.ts';
-import { drawnCount, drawRepeatedly, openDrawn, randomBelow } from '../../command-api/repeated-draws.ts';
-import { typedRead } from '../../command-api/typed-entry.ts';
-import type { SortedSets } from '../../datatypes/sorted-set-value.ts';
-import { TYPE_SORTED_SET } from '../../keyspace/entry.ts';
+import type { CommandContext } from '../../engine/api/command-context.ts';
+import { drawnCount, drawRepeatedly, openDrawn, randomBelow } from '../../engine/api/repeated-draws.ts';
+import { typedRead } from '../../engine/api/typed-entry.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import { TYPE_SORTED_SET } from '../../storage/keyspace/entry.ts';
+import type { SortedSets } from '../../storage/types/sorted-set-value.ts';
 
 export function zrandmember(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   if (args.count === 2) return replyOne(ctx, reply);

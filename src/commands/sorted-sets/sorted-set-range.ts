@@ -1,16 +1,16 @@
 /** ZRANGE, its older forms and ZRANGESTORE. All ranges are resolved to ranks. */
 
-import type { CommandContext } from '../../command-api/command-context.ts';
-import { ERR } from '../../command-api/errors.ts';
-import { longArgument } from '../../command-api/integer-arguments.ts';
-import { typedRead } from '../../command-api/typed-entry.ts';
-import { ScoreCollector } from '../../datatypes/score-collector.ts';
-import { LexRange, ScoreRange } from '../../datatypes/score-range.ts';
-import type { SortedSets } from '../../datatypes/sorted-set-value.ts';
-import { TYPE_SORTED_SET } from '../../keyspace/entry.ts';
-import { SORTED_SET_EVENT } from '../../keyspace/key-events.ts';
+import type { CommandContext } from '../../engine/api/command-context.ts';
+import { ERR } from '../../engine/api/errors.ts';
+import { longArgument } from '../../engine/api/integer-arguments.ts';
+import { typedRead } from '../../engine/api/typed-entry.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import { TYPE_SORTED_SET } from '../../storage/keyspace/entry.ts';
+import { SORTED_SET_EVENT } from '../../storage/keyspace/key-events.ts';
+import { ScoreCollector } from '../../storage/types/score-collector.ts';
+import { LexRange, ScoreRange } from '../../storage/types/score-range.ts';
+import type { SortedSets } from '../../storage/types/sorted-set-value.ts';
 import { parseLexArguments, parseScoreArguments, RankRange } from './sorted-set-arguments.ts';
 import { storeCollected } from './sorted-set-store.ts';
 

@@ -1,12 +1,12 @@
 /** ZCARD, ZSCORE, ZMSCORE, ZRANK, ZREVRANK, ZCOUNT, ZLEXCOUNT. */
 
-import type { CommandContext } from '../../command-api/command-context.ts';
-import { ERR } from '../../command-api/errors.ts';
-import { typedRead } from '../../command-api/typed-entry.ts';
-import { LexRange, ScoreRange } from '../../datatypes/score-range.ts';
-import { TYPE_SORTED_SET } from '../../keyspace/entry.ts';
+import type { CommandContext } from '../../engine/api/command-context.ts';
+import { ERR } from '../../engine/api/errors.ts';
+import { typedRead } from '../../engine/api/typed-entry.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import { TYPE_SORTED_SET } from '../../storage/keyspace/entry.ts';
+import { LexRange, ScoreRange } from '../../storage/types/score-range.ts';
 import { parseLexArguments, parseScoreArguments } from './sorted-set-arguments.ts';
 
 const scoreRange = new ScoreRange();

@@ -1,13 +1,13 @@
 /** ZREM, ZREMRANGEBYRANK, ZREMRANGEBYSCORE and ZREMRANGEBYLEX. */
 
-import type { CommandContext } from '../../command-api/command-context.ts';
-import { longArgument } from '../../command-api/integer-arguments.ts';
-import { typedWrite } from '../../command-api/typed-entry.ts';
-import { LexRange, ScoreRange } from '../../datatypes/score-range.ts';
-import { TYPE_SORTED_SET } from '../../keyspace/entry.ts';
-import { GENERIC_EVENT, type KeyEvent, SORTED_SET_EVENT } from '../../keyspace/key-events.ts';
+import type { CommandContext } from '../../engine/api/command-context.ts';
+import { longArgument } from '../../engine/api/integer-arguments.ts';
+import { typedWrite } from '../../engine/api/typed-entry.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import { TYPE_SORTED_SET } from '../../storage/keyspace/entry.ts';
+import { GENERIC_EVENT, type KeyEvent, SORTED_SET_EVENT } from '../../storage/keyspace/key-events.ts';
+import { LexRange, ScoreRange } from '../../storage/types/score-range.ts';
 import { parseLexArguments, parseScoreArguments, RankRange } from './sorted-set-arguments.ts';
 import { settleRemoval } from './sorted-set-store.ts';
 

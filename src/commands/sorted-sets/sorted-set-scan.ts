@@ -1,11 +1,11 @@
 /** ZSCAN. */
 
-import type { MemberWalk } from '../../command-api/member-scan.ts';
-import type { SortedSets } from '../../datatypes/sorted-set-value.ts';
-import { TYPE_SORTED_SET } from '../../keyspace/entry.ts';
-import type { GlobPattern } from '../../keyspace/glob-pattern.ts';
+import type { MemberWalk } from '../../engine/api/member-scan.ts';
 import { formatDouble, formatG17 } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import { TYPE_SORTED_SET } from '../../storage/keyspace/entry.ts';
+import type { GlobPattern } from '../../storage/keyspace/glob-pattern.ts';
+import type { SortedSets } from '../../storage/types/sorted-set-value.ts';
 
 let sets: SortedSets;
 let root = 0;

@@ -1,13 +1,13 @@
 /** Shared by the commands: reserving memory, removing an emptied set, storing a result. */
 
-import type { CommandContext } from '../../command-api/command-context.ts';
-import { ERR } from '../../command-api/errors.ts';
-import type { ScoreCollector } from '../../datatypes/score-collector.ts';
-import type { SortedSets } from '../../datatypes/sorted-set-value.ts';
-import { NO_DEADLINE, TYPE_SORTED_SET } from '../../keyspace/entry.ts';
-import { GENERIC_EVENT, type KeyEvent } from '../../keyspace/key-events.ts';
+import type { CommandContext } from '../../engine/api/command-context.ts';
+import { ERR } from '../../engine/api/errors.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import { NO_DEADLINE, TYPE_SORTED_SET } from '../../storage/keyspace/entry.ts';
+import { GENERIC_EVENT, type KeyEvent } from '../../storage/keyspace/key-events.ts';
+import type { ScoreCollector } from '../../storage/types/score-collector.ts';
+import type { SortedSets } from '../../storage/types/sorted-set-value.ts';
 import { storeNothing } from '../sets/set-store.ts';
 
 /** Up to this size the memory that the executor reserves for each command is enough. */

@@ -1,14 +1,14 @@
 /** XADD and XTRIM. */
 
-import type { CommandContext } from '../../command-api/command-context.ts';
-import { ERR } from '../../command-api/errors.ts';
-import { typedWrite } from '../../command-api/typed-entry.ts';
-import { ID_FORM, StreamId } from '../../datatypes/stream-id.ts';
-import { MAX_NODE_BYTES, STREAM_LAST_ID, type Streams } from '../../datatypes/stream-value.ts';
-import { NO_DEADLINE, TYPE_STREAM } from '../../keyspace/entry.ts';
-import { STREAM_EVENT } from '../../keyspace/key-events.ts';
+import type { CommandContext } from '../../engine/api/command-context.ts';
+import { ERR } from '../../engine/api/errors.ts';
+import { typedWrite } from '../../engine/api/typed-entry.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import { NO_DEADLINE, TYPE_STREAM } from '../../storage/keyspace/entry.ts';
+import { STREAM_EVENT } from '../../storage/keyspace/key-events.ts';
+import { ID_FORM, StreamId } from '../../storage/types/stream-id.ts';
+import { MAX_NODE_BYTES, STREAM_LAST_ID, type Streams } from '../../storage/types/stream-value.ts';
 import { effectArgument, effectId, replyId, streamsOf } from './stream-arguments.ts';
 import { StreamTrimming } from './stream-trimming.ts';
 

@@ -1,14 +1,14 @@
 /** XCLAIM and XAUTOCLAIM. */
 
-import type { CommandContext } from '../../command-api/command-context.ts';
-import { ERR } from '../../command-api/errors.ts';
-import { longArgument } from '../../command-api/integer-arguments.ts';
-import { StreamGroups } from '../../datatypes/stream-group.ts';
-import { ID_FORM, StreamId } from '../../datatypes/stream-id.ts';
-import { recount } from '../../datatypes/stream-lag.ts';
-import { STREAM_EVENT } from '../../keyspace/key-events.ts';
+import type { CommandContext } from '../../engine/api/command-context.ts';
+import { ERR } from '../../engine/api/errors.ts';
+import { longArgument } from '../../engine/api/integer-arguments.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import { STREAM_EVENT } from '../../storage/keyspace/key-events.ts';
+import { StreamGroups } from '../../storage/types/stream-group.ts';
+import { ID_FORM, StreamId } from '../../storage/types/stream-id.ts';
+import { recount } from '../../storage/types/stream-lag.ts';
 import { endArgument, idArgument, quoted, replyEntry, replyId, ZERO_ID } from './stream-arguments.ts';
 import { effectAcknowledged, effectClaim, effectConsumer, effectGroup } from './stream-effects.ts';
 import { GroupAccess, nameRefusal } from './stream-group-lookup.ts';

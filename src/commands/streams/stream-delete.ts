@@ -1,14 +1,14 @@
 /** XDELEX and XACKDEL: they delete entries by their ids, and say for each what has become of it. */
 
-import type { CommandContext } from '../../command-api/command-context.ts';
-import { ERR } from '../../command-api/errors.ts';
-import { typedWrite } from '../../command-api/typed-entry.ts';
-import { StreamId } from '../../datatypes/stream-id.ts';
-import { TYPE_STREAM } from '../../keyspace/entry.ts';
-import { STREAM_EVENT } from '../../keyspace/key-events.ts';
+import type { CommandContext } from '../../engine/api/command-context.ts';
+import { ERR } from '../../engine/api/errors.ts';
+import { typedWrite } from '../../engine/api/typed-entry.ts';
 import type { Args } from '../../resp/args.ts';
 import { parseLong } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import { TYPE_STREAM } from '../../storage/keyspace/entry.ts';
+import { STREAM_EVENT } from '../../storage/keyspace/key-events.ts';
+import { StreamId } from '../../storage/types/stream-id.ts';
 import { effectArgument, idArgument, streamsOf } from './stream-arguments.ts';
 import { GroupAccess } from './stream-group-lookup.ts';
 import { GroupReferences, REFERENCES, referencesArgument } from './stream-references.ts';

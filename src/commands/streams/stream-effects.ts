@@ -1,11 +1,11 @@
 /** Effects of the consumer group commands: they record the state that a command leaves. */
 
-import type { CommandContext } from '../../command-api/command-context.ts';
-import { NO_WRITER } from '../../command-api/record-taker.ts';
-import { StreamId } from '../../datatypes/stream-id.ts';
-import type { StreamIdList } from '../../datatypes/stream-id-list.ts';
-import type { Streams } from '../../datatypes/stream-value.ts';
+import type { CommandContext } from '../../engine/api/command-context.ts';
+import { NO_WRITER } from '../../engine/api/record-taker.ts';
 import type { Args } from '../../resp/args.ts';
+import { StreamId } from '../../storage/types/stream-id.ts';
+import type { StreamIdList } from '../../storage/types/stream-id-list.ts';
+import type { Streams } from '../../storage/types/stream-value.ts';
 import { effectArgument, effectId, effectTimes } from './stream-arguments.ts';
 
 /** Most ids in one record. */

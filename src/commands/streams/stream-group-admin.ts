@@ -1,14 +1,14 @@
 /** XGROUP. */
 
-import type { CommandContext } from '../../command-api/command-context.ts';
-import { ERR, wrongFormError } from '../../command-api/errors.ts';
-import { StreamGroups } from '../../datatypes/stream-group.ts';
-import { ID_FORM, StreamId } from '../../datatypes/stream-id.ts';
-import { LONE_GROUP, STREAM_LAST_ID } from '../../datatypes/stream-value.ts';
-import { TYPE_STREAM } from '../../keyspace/entry.ts';
-import { STREAM_EVENT } from '../../keyspace/key-events.ts';
+import type { CommandContext } from '../../engine/api/command-context.ts';
+import { ERR, wrongFormError } from '../../engine/api/errors.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import { TYPE_STREAM } from '../../storage/keyspace/entry.ts';
+import { STREAM_EVENT } from '../../storage/keyspace/key-events.ts';
+import { StreamGroups } from '../../storage/types/stream-group.ts';
+import { ID_FORM, StreamId } from '../../storage/types/stream-id.ts';
+import { LONE_GROUP, STREAM_LAST_ID } from '../../storage/types/stream-value.ts';
 import { putStream } from './stream-add.ts';
 import { exactArgument, INVALID_ID, idArgument, isCharacterArgument } from './stream-arguments.ts';
 import { effectGroup } from './stream-effects.ts';

@@ -1,12 +1,12 @@
 /** Look-up of consumer groups. */
 
-import type { CommandContext } from '../../command-api/command-context.ts';
-import { typedRead, typedWrite } from '../../command-api/typed-entry.ts';
-import { MAX_GROUP_NAME_BYTES } from '../../datatypes/stream-group.ts';
-import type { Streams } from '../../datatypes/stream-value.ts';
-import { TYPE_STREAM } from '../../keyspace/entry.ts';
+import type { CommandContext } from '../../engine/api/command-context.ts';
+import { typedRead, typedWrite } from '../../engine/api/typed-entry.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import { TYPE_STREAM } from '../../storage/keyspace/entry.ts';
+import { MAX_GROUP_NAME_BYTES } from '../../storage/types/stream-group.ts';
+import type { Streams } from '../../storage/types/stream-value.ts';
 import { quoted, streamsOf } from './stream-arguments.ts';
 
 /** The stream and the group of the running command. */

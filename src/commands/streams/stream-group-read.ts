@@ -5,18 +5,18 @@
  * error. That run reads only the streams whose shards are held.
  */
 
-import type { CommandContext } from '../../command-api/command-context.ts';
-import { ERR } from '../../command-api/errors.ts';
-import { typedWrite } from '../../command-api/typed-entry.ts';
-import { StreamGroups } from '../../datatypes/stream-group.ts';
-import { StreamId } from '../../datatypes/stream-id.ts';
-import { countNext } from '../../datatypes/stream-lag.ts';
-import type { Streams } from '../../datatypes/stream-value.ts';
-import { TYPE_STREAM } from '../../keyspace/entry.ts';
-import { STREAM_EVENT } from '../../keyspace/key-events.ts';
+import type { CommandContext } from '../../engine/api/command-context.ts';
+import { ERR } from '../../engine/api/errors.ts';
+import { typedWrite } from '../../engine/api/typed-entry.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
-import { WAITER_KIND } from '../../shard/waiter-queues.ts';
+import { TYPE_STREAM } from '../../storage/keyspace/entry.ts';
+import { STREAM_EVENT } from '../../storage/keyspace/key-events.ts';
+import { WAITER_KIND } from '../../storage/shard/waiter-queues.ts';
+import { StreamGroups } from '../../storage/types/stream-group.ts';
+import { StreamId } from '../../storage/types/stream-id.ts';
+import { countNext } from '../../storage/types/stream-lag.ts';
+import type { Streams } from '../../storage/types/stream-value.ts';
 import { mayWait, waitForKeys } from '../blocking/blocking.ts';
 import { idArgument, isCharacterArgument, MAX_ID, quoted, replyEntry, replyId, streamsOf } from './stream-arguments.ts';
 import { effectClaim, effectConsumer, effectGroup } from './stream-effects.ts';

@@ -1,9 +1,9 @@
 /** XREADGROUP with CLAIM: the consumer first gets pending entries that have been idle for some time, also those of other consumers. */
-import type { CommandContext } from '../../command-api/command-context.ts';
-import { StreamId } from '../../datatypes/stream-id.ts';
-import type { Streams } from '../../datatypes/stream-value.ts';
+import type { CommandContext } from '../../engine/api/command-context.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import { StreamId } from '../../storage/types/stream-id.ts';
+import type { Streams } from '../../storage/types/stream-value.ts';
 import { replyEntry, replyTimes } from './stream-arguments.ts';
 import { effectClaim } from './stream-effects.ts';
 

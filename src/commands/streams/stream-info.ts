@@ -1,17 +1,22 @@
 /** XINFO. */
 
-import type { CommandContext } from '../../command-api/command-context.ts';
-import { ERR, wrongFormError } from '../../command-api/errors.ts';
-import { longArgument } from '../../command-api/integer-arguments.ts';
-import { typedRead } from '../../command-api/typed-entry.ts';
-import { StreamId } from '../../datatypes/stream-id.ts';
-import { lagOf, UNKNOWN } from '../../datatypes/stream-lag.ts';
-import { DUPLICATES_F64, IDS_ADDED_F64 } from '../../datatypes/stream-producers.ts';
-import { radixNodes } from '../../datatypes/stream-radix-nodes.ts';
-import { STREAM_FIRST_ID, STREAM_LAST_ID, STREAM_MAX_DELETED_ID, type Streams } from '../../datatypes/stream-value.ts';
-import { TYPE_STREAM } from '../../keyspace/entry.ts';
+import type { CommandContext } from '../../engine/api/command-context.ts';
+import { ERR, wrongFormError } from '../../engine/api/errors.ts';
+import { longArgument } from '../../engine/api/integer-arguments.ts';
+import { typedRead } from '../../engine/api/typed-entry.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import { TYPE_STREAM } from '../../storage/keyspace/entry.ts';
+import { StreamId } from '../../storage/types/stream-id.ts';
+import { lagOf, UNKNOWN } from '../../storage/types/stream-lag.ts';
+import { DUPLICATES_F64, IDS_ADDED_F64 } from '../../storage/types/stream-producers.ts';
+import { radixNodes } from '../../storage/types/stream-radix-nodes.ts';
+import {
+  STREAM_FIRST_ID,
+  STREAM_LAST_ID,
+  STREAM_MAX_DELETED_ID,
+  type Streams,
+} from '../../storage/types/stream-value.ts';
 import { MAX_ID, replyEntry, replyId, replyTimes, streamsOf, ZERO_ID } from './stream-arguments.ts';
 import { GroupAccess, noGroupError } from './stream-group-lookup.ts';
 import { replyConsumer } from './stream-pending-list.ts';

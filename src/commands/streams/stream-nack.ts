@@ -1,13 +1,13 @@
 /** XNACK: a consumer gives pending entries back, and others can claim them at once. */
 
-import type { CommandContext } from '../../command-api/command-context.ts';
-import { ERR } from '../../command-api/errors.ts';
-import { longArgument } from '../../command-api/integer-arguments.ts';
-import { MAX_TIMES } from '../../datatypes/pending-entry.ts';
-import { StreamId } from '../../datatypes/stream-id.ts';
+import type { CommandContext } from '../../engine/api/command-context.ts';
+import { ERR } from '../../engine/api/errors.ts';
+import { longArgument } from '../../engine/api/integer-arguments.ts';
 import type { Args } from '../../resp/args.ts';
 import { parseLong } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import { MAX_TIMES } from '../../storage/types/pending-entry.ts';
+import { StreamId } from '../../storage/types/stream-id.ts';
 import { idArgument, quoted } from './stream-arguments.ts';
 import { GroupAccess } from './stream-group-lookup.ts';
 

@@ -1,12 +1,12 @@
 /** XPENDING and XACK. */
 
-import type { CommandContext } from '../../command-api/command-context.ts';
-import { ERR } from '../../command-api/errors.ts';
-import { longArgument } from '../../command-api/integer-arguments.ts';
-import type { StreamGroups } from '../../datatypes/stream-group.ts';
-import { StreamId } from '../../datatypes/stream-id.ts';
+import type { CommandContext } from '../../engine/api/command-context.ts';
+import { ERR } from '../../engine/api/errors.ts';
+import { longArgument } from '../../engine/api/integer-arguments.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import type { StreamGroups } from '../../storage/types/stream-group.ts';
+import { StreamId } from '../../storage/types/stream-id.ts';
 import { endArgument, idArgument, replyId, replyTimes } from './stream-arguments.ts';
 import { GroupAccess } from './stream-group-lookup.ts';
 

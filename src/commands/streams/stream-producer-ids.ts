@@ -1,20 +1,20 @@
 /** The ids of idempotent producers: XCFGSET, XIDMPRECORD, and what XADD notes (stream-idempotence.ts). */
-import type { CommandContext } from '../../command-api/command-context.ts';
-import { ERR } from '../../command-api/errors.ts';
-import { longArgument } from '../../command-api/integer-arguments.ts';
-import { typedWrite } from '../../command-api/typed-entry.ts';
-import { StreamId } from '../../datatypes/stream-id.ts';
+import type { CommandContext } from '../../engine/api/command-context.ts';
+import { ERR } from '../../engine/api/errors.ts';
+import { longArgument } from '../../engine/api/integer-arguments.ts';
+import { typedWrite } from '../../engine/api/typed-entry.ts';
+import type { Args } from '../../resp/args.ts';
+import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import { TYPE_STREAM } from '../../storage/keyspace/entry.ts';
+import { StreamId } from '../../storage/types/stream-id.ts';
 import {
   DUPLICATES_F64,
   IDS_ADDED_F64,
   MAX_IDMP_DURATION_S,
   MAX_IDMP_IDS,
   MAX_PRODUCER_ID_BYTES,
-} from '../../datatypes/stream-producers.ts';
-import { LONE_PRODUCERS, type Streams } from '../../datatypes/stream-value.ts';
-import { TYPE_STREAM } from '../../keyspace/entry.ts';
-import type { Args } from '../../resp/args.ts';
-import type { ReplyWriter } from '../../resp/reply-writer.ts';
+} from '../../storage/types/stream-producers.ts';
+import { LONE_PRODUCERS, type Streams } from '../../storage/types/stream-value.ts';
 import { effectArgument, effectId, idArgument, streamsOf } from './stream-arguments.ts';
 
 const MS_PER_S = 1000;

@@ -1,15 +1,15 @@
 /** XLEN, XRANGE, XREVRANGE, XDEL and XSETID. */
 
-import type { CommandContext } from '../../command-api/command-context.ts';
-import { ERR } from '../../command-api/errors.ts';
-import { longArgument } from '../../command-api/integer-arguments.ts';
-import { typedRead, typedWrite } from '../../command-api/typed-entry.ts';
-import { StreamId } from '../../datatypes/stream-id.ts';
-import { STREAM_LAST_ID, STREAM_MAX_DELETED_ID } from '../../datatypes/stream-value.ts';
-import { TYPE_STREAM } from '../../keyspace/entry.ts';
-import { STREAM_EVENT } from '../../keyspace/key-events.ts';
+import type { CommandContext } from '../../engine/api/command-context.ts';
+import { ERR } from '../../engine/api/errors.ts';
+import { longArgument } from '../../engine/api/integer-arguments.ts';
+import { typedRead, typedWrite } from '../../engine/api/typed-entry.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import { TYPE_STREAM } from '../../storage/keyspace/entry.ts';
+import { STREAM_EVENT } from '../../storage/keyspace/key-events.ts';
+import { StreamId } from '../../storage/types/stream-id.ts';
+import { STREAM_LAST_ID, STREAM_MAX_DELETED_ID } from '../../storage/types/stream-value.ts';
 import { endArgument, exactArgument, idArgument, replyEntry, streamsOf } from './stream-arguments.ts';
 
 const from = new StreamId();

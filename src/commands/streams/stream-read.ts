@@ -3,14 +3,14 @@
  * last entry, whenever the client is served.
  */
 
-import type { CommandContext } from '../../command-api/command-context.ts';
-import { typedRead } from '../../command-api/typed-entry.ts';
-import { StreamId } from '../../datatypes/stream-id.ts';
-import { STREAM_LAST_ID } from '../../datatypes/stream-value.ts';
-import { TYPE_STREAM } from '../../keyspace/entry.ts';
+import type { CommandContext } from '../../engine/api/command-context.ts';
+import { typedRead } from '../../engine/api/typed-entry.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
-import { WAITER_KIND } from '../../shard/waiter-queues.ts';
+import { TYPE_STREAM } from '../../storage/keyspace/entry.ts';
+import { WAITER_KIND } from '../../storage/shard/waiter-queues.ts';
+import { StreamId } from '../../storage/types/stream-id.ts';
+import { STREAM_LAST_ID } from '../../storage/types/stream-value.ts';
 import { mayWait, waitForKeys } from '../blocking/blocking.ts';
 import { idArgument, isCharacterArgument, MAX_ID, replyEntry, streamsOf } from './stream-arguments.ts';
 import { StreamReadRequest } from './stream-read-request.ts';

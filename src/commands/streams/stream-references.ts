@@ -2,12 +2,12 @@
  * KEEPREF, DELREF and ACKED: what becomes of entries that consumer groups still refer to when XADD, XTRIM, XDELEX and XACKDEL delete them. A
  * group refers to entries that are pending in it, and to those that it has not read yet.
  */
-import type { CommandContext } from '../../command-api/command-context.ts';
-import { StreamId } from '../../datatypes/stream-id.ts';
-import { StreamIdList } from '../../datatypes/stream-id-list.ts';
-import type { TrimJudge } from '../../datatypes/stream-selective-trim.ts';
-import type { Streams } from '../../datatypes/stream-value.ts';
+import type { CommandContext } from '../../engine/api/command-context.ts';
 import type { Args } from '../../resp/args.ts';
+import { StreamId } from '../../storage/types/stream-id.ts';
+import { StreamIdList } from '../../storage/types/stream-id-list.ts';
+import type { TrimJudge } from '../../storage/types/stream-selective-trim.ts';
+import type { Streams } from '../../storage/types/stream-value.ts';
 import { MAX_ID } from './stream-arguments.ts';
 import { effectIds } from './stream-effects.ts';
 

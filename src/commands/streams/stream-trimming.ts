@@ -1,14 +1,14 @@
 /** The options of XADD and XTRIM. */
 
-import type { CommandContext } from '../../command-api/command-context.ts';
-import { ERR } from '../../command-api/errors.ts';
-import { longArgument } from '../../command-api/integer-arguments.ts';
-import type { RecordWriter } from '../../command-api/record-taker.ts';
-import { ID_FORM, StreamId } from '../../datatypes/stream-id.ts';
-import { SelectiveTrim } from '../../datatypes/stream-selective-trim.ts';
-import { STREAM_FIRST_ID, type Streams, TRIM } from '../../datatypes/stream-value.ts';
+import type { CommandContext } from '../../engine/api/command-context.ts';
+import { ERR } from '../../engine/api/errors.ts';
+import { longArgument } from '../../engine/api/integer-arguments.ts';
+import type { RecordWriter } from '../../engine/api/record-taker.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import { ID_FORM, StreamId } from '../../storage/types/stream-id.ts';
+import { SelectiveTrim } from '../../storage/types/stream-selective-trim.ts';
+import { STREAM_FIRST_ID, type Streams, TRIM } from '../../storage/types/stream-value.ts';
 import { effectId, INVALID_ID, idArgument, isCharacterArgument, MAX_ID } from './stream-arguments.ts';
 import { effectIds } from './stream-effects.ts';
 import { IdempotentAdd } from './stream-idempotence.ts';

@@ -1,12 +1,12 @@
 /** LCS: the longest common subsequence of two strings. */
 
-import type { CommandContext } from '../../command-api/command-context.ts';
-import { ERR } from '../../command-api/errors.ts';
-import { longArgument } from '../../command-api/integer-arguments.ts';
-import { type ByteRange, commonLength, commonRuns } from '../../datatypes/common-subsequence.ts';
-import { TYPE_STRING } from '../../keyspace/entry.ts';
+import type { CommandContext } from '../../engine/api/command-context.ts';
+import { ERR } from '../../engine/api/errors.ts';
+import { longArgument } from '../../engine/api/integer-arguments.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import { TYPE_STRING } from '../../storage/keyspace/entry.ts';
+import { type ByteRange, commonLength, commonRuns } from '../../storage/types/common-subsequence.ts';
 
 const NOT_STRINGS = 'ERR The specified keys must contain string values';
 const LEN_AND_IDX = 'ERR If you want both the length and indexes, please just use IDX.';

@@ -1,6 +1,6 @@
 /** String commands. */
 
-import type { CommandDocArgument, CommandSpec, KeyFlag, KeySpec } from '../../command-api/spec.ts';
+import type { CommandDocArgument, CommandSpec, KeyFlag, KeySpec } from '../../engine/api/spec.ts';
 import {
   block,
   commandFamily,
@@ -17,7 +17,7 @@ import {
   several,
   text,
   token,
-} from '../../command-api/spec-parts.ts';
+} from '../../engine/api/spec-parts.ts';
 import type { Args } from '../../resp/args.ts';
 import { lcs } from './lcs.ts';
 import { digest } from './string-comparison.ts';

@@ -1,10 +1,10 @@
 /** The conditions IFEQ, IFNE, IFDEQ and IFDNE of SET and DELEX, and DIGEST. A digest is XXH3 in 16 hexadecimal digits. */
 
-import type { CommandContext } from '../../command-api/command-context.ts';
-import { digestText } from '../../datatypes/xxh3.ts';
-import type { Keyspace } from '../../keyspace/keyspace.ts';
+import type { CommandContext } from '../../engine/api/command-context.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
+import { digestText } from '../../storage/types/xxh3.ts';
 import { OPTION } from './string-options.ts';
 import { equalsArgument, isStringOrAbsent } from './string-value.ts';
 

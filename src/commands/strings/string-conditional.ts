@@ -1,10 +1,10 @@
 /** DELIFEQ, DELEX and MSETEX. The journal gets DEL and SET, because the conditions may not hold in a replay. */
-import type { CommandContext } from '../../command-api/command-context.ts';
-import { ERR } from '../../command-api/errors.ts';
-import { KEEP_DEADLINE, NO_DEADLINE, TYPE_STRING } from '../../keyspace/entry.ts';
+import type { CommandContext } from '../../engine/api/command-context.ts';
+import { ERR } from '../../engine/api/errors.ts';
 import type { Args } from '../../resp/args.ts';
 import { parseInteger } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import { KEEP_DEADLINE, NO_DEADLINE, TYPE_STRING } from '../../storage/keyspace/entry.ts';
 import { comparisonHolds, isComparable } from './string-comparison.ts';
 import { roomForPairs } from './string-multi.ts';
 import { COMPARISON_RULES, OPTION, SET_RULES, StringOptions } from './string-options.ts';

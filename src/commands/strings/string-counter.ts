@@ -3,14 +3,14 @@
  * in long double, as Redis does.
  */
 
-import type { CommandContext } from '../../command-api/command-context.ts';
-import { ERR } from '../../command-api/errors.ts';
-import { KEEP_DEADLINE } from '../../keyspace/entry.ts';
-import { STRING_EVENT } from '../../keyspace/key-events.ts';
+import type { CommandContext } from '../../engine/api/command-context.ts';
+import { ERR } from '../../engine/api/errors.ts';
 import type { Args } from '../../resp/args.ts';
 import { addLongDoubles, formatLongDouble, LONG_DOUBLE_ZERO, parseLongDouble } from '../../resp/long-double.ts';
 import { isInt64, parseInt64, parseInteger, writeInteger } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import { KEEP_DEADLINE } from '../../storage/keyspace/entry.ts';
+import { STRING_EVENT } from '../../storage/keyspace/key-events.ts';
 import { isStringOrAbsent, storeBytes } from './string-value.ts';
 
 const INCRBY = STRING_EVENT.incrby;

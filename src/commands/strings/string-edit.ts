@@ -1,12 +1,12 @@
 /** APPEND and SETRANGE. */
 
-import type { CommandContext } from '../../command-api/command-context.ts';
-import { ERR } from '../../command-api/errors.ts';
-import { longArgument } from '../../command-api/integer-arguments.ts';
-import { NO_DEADLINE } from '../../keyspace/entry.ts';
-import { STRING_EVENT } from '../../keyspace/key-events.ts';
+import type { CommandContext } from '../../engine/api/command-context.ts';
+import { ERR } from '../../engine/api/errors.ts';
+import { longArgument } from '../../engine/api/integer-arguments.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import { NO_DEADLINE } from '../../storage/keyspace/entry.ts';
+import { STRING_EVENT } from '../../storage/keyspace/key-events.ts';
 import { isStringOrAbsent, lengthAllowed, resize, roomFor, store } from './string-value.ts';
 
 export function append(ctx: CommandContext, args: Args, reply: ReplyWriter): void {

@@ -3,10 +3,8 @@
  * SATURATE. The journal gets the result, because Redis 7 does not know the command.
  */
 
-import type { CommandContext } from '../../command-api/command-context.ts';
-import { ERR } from '../../command-api/errors.ts';
-import { KEEP_DEADLINE, NO_DEADLINE } from '../../keyspace/entry.ts';
-import { GENERIC_EVENT, STRING_EVENT } from '../../keyspace/key-events.ts';
+import type { CommandContext } from '../../engine/api/command-context.ts';
+import { ERR } from '../../engine/api/errors.ts';
 import type { Args } from '../../resp/args.ts';
 import {
   addLongDoubles,
@@ -21,6 +19,8 @@ import {
 } from '../../resp/long-double.ts';
 import { isInt64, parseInt64 } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import { KEEP_DEADLINE, NO_DEADLINE } from '../../storage/keyspace/entry.ts';
+import { GENERIC_EVENT, STRING_EVENT } from '../../storage/keyspace/key-events.ts';
 import { deadlineArgument } from './string-options.ts';
 import { isStringOrAbsent, removeKey, storeBytes } from './string-value.ts';
 

@@ -1,11 +1,11 @@
 /** MGET, MSET and MSETNX. The keys may be in several shards. */
 
-import type { CommandContext } from '../../command-api/command-context.ts';
-import { ERR } from '../../command-api/errors.ts';
-import { NO_DEADLINE, TYPE_STRING } from '../../keyspace/entry.ts';
-import { STRING_EVENT } from '../../keyspace/key-events.ts';
+import type { CommandContext } from '../../engine/api/command-context.ts';
+import { ERR } from '../../engine/api/errors.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import { NO_DEADLINE, TYPE_STRING } from '../../storage/keyspace/entry.ts';
+import { STRING_EVENT } from '../../storage/keyspace/key-events.ts';
 import { replyValue, store } from './string-value.ts';
 
 /** The memory that is reserved for every write command suffices for this many pairs. */

@@ -1,6 +1,6 @@
 /** Parses the options of SET, GETEX and MSETEX. */
 
-import { ERR, invalidExpireTime } from '../../command-api/errors.ts';
+import { ERR, invalidExpireTime } from '../../engine/api/errors.ts';
 import type { Args } from '../../resp/args.ts';
 import { parseInt64, parseInteger } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';

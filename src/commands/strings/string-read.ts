@@ -1,12 +1,12 @@
 /** GET, STRLEN, GETRANGE, GETEX and GETDEL. */
 
-import type { CommandContext } from '../../command-api/command-context.ts';
-import { ERR } from '../../command-api/errors.ts';
-import { longArgument } from '../../command-api/integer-arguments.ts';
-import { MAX_LATCHED_COPY_BYTES, NO_DEADLINE, TYPE_STRING } from '../../keyspace/entry.ts';
-import { GENERIC_EVENT } from '../../keyspace/key-events.ts';
+import type { CommandContext } from '../../engine/api/command-context.ts';
+import { ERR } from '../../engine/api/errors.ts';
+import { longArgument } from '../../engine/api/integer-arguments.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import { MAX_LATCHED_COPY_BYTES, NO_DEADLINE, TYPE_STRING } from '../../storage/keyspace/entry.ts';
+import { GENERIC_EVENT } from '../../storage/keyspace/key-events.ts';
 import { setDeadline } from '../generic/expire.ts';
 import { GETEX_RULES, OPTION, StringOptions } from './string-options.ts';
 import { isStringOrAbsent, removeKey, replyBytes, replyValue } from './string-value.ts';

@@ -1,12 +1,12 @@
 /** SET and its older forms. */
-import type { CommandContext } from '../../command-api/command-context.ts';
-import { ERR } from '../../command-api/errors.ts';
-import { isRoundedExpiry } from '../../command-api/integer-arguments.ts';
-import { KEEP_DEADLINE, MAX_EXPIRY_MS, NO_DEADLINE } from '../../keyspace/entry.ts';
-import { GENERIC_EVENT, STRING_EVENT } from '../../keyspace/key-events.ts';
-import type { Keyspace } from '../../keyspace/keyspace.ts';
+import type { CommandContext } from '../../engine/api/command-context.ts';
+import { ERR } from '../../engine/api/errors.ts';
+import { isRoundedExpiry } from '../../engine/api/integer-arguments.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import { KEEP_DEADLINE, MAX_EXPIRY_MS, NO_DEADLINE } from '../../storage/keyspace/entry.ts';
+import { GENERIC_EVENT, STRING_EVENT } from '../../storage/keyspace/key-events.ts';
+import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 import { comparisonHolds, isComparable } from './string-comparison.ts';
 import { COMPARISONS, deadlineArgument, OPTION, SET_RULES, StringOptions } from './string-options.ts';
 import { isStringOrAbsent, removeKey, replyValue, store } from './string-value.ts';

@@ -1,13 +1,13 @@
 /** Replies with, stores and resizes string values; shared by all commands on them, also those of bitmaps and HyperLogLogs. */
 
 import { equalBytes } from '../../../native-free-shm/bytes.ts';
-import type { CommandContext } from '../../command-api/command-context.ts';
-import { ERR } from '../../command-api/errors.ts';
-import { MAX_LATCHED_COPY_BYTES, NO_DEADLINE, TYPE_STRING } from '../../keyspace/entry.ts';
-import { GENERIC_EVENT } from '../../keyspace/key-events.ts';
-import type { Keyspace } from '../../keyspace/keyspace.ts';
+import type { CommandContext } from '../../engine/api/command-context.ts';
+import { ERR } from '../../engine/api/errors.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import { MAX_LATCHED_COPY_BYTES, NO_DEADLINE, TYPE_STRING } from '../../storage/keyspace/entry.ts';
+import { GENERIC_EVENT } from '../../storage/keyspace/key-events.ts';
+import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 
 // V8 compiles a module's own constants as immediate values
 const MAX_LATCHED_BYTES = MAX_LATCHED_COPY_BYTES;

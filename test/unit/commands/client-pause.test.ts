@@ -1,7 +1,7 @@
-/** CLIENT PAUSE as the gate, the waiting and expiry see it; who sets the state is test/unit/net/pause-switch.test.ts. */
+/** CLIENT PAUSE as the gate, the waiting and expiry see it; who sets the state is test/unit/server/main/pause-switch.test.ts. */
 import { describe, expect, it } from 'vitest';
-import type { Peer, Session } from '../../../src/command-api/session.ts';
-import { STATE } from '../../../src/shard/shared-memory.ts';
+import type { Peer, Session } from '../../../src/engine/api/session.ts';
+import { STATE } from '../../../src/storage/shard/shared-memory.ts';
 import { InProcess } from './in-process.ts';
 
 /** Another client, and what it was answered after it had to wait. */

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { CLIENT_FLAG } from '../../../src/admin/client-records.ts';
+import { CLIENT_FLAG } from '../../../src/engine/stats/client-records.ts';
 import { InProcess } from './in-process.ts';
 
 const bulk = (text: string): string => `$${text.length}\r\n${text}\r\n`;

@@ -3,8 +3,8 @@
  * removed; never a bug, and no byte of memory stays behind.
  */
 import { beforeAll, describe, expect, test } from 'vitest';
-import { Crc64 } from '../../../src/datatypes/crc64.ts';
-import { PROCESS } from '../../../src/shard/shared-memory.ts';
+import { PROCESS } from '../../../src/storage/shard/shared-memory.ts';
+import { Crc64 } from '../../../src/storage/types/crc64.ts';
 import { InProcess } from './in-process.ts';
 
 const many = (count: number, make: (i: number) => (string | number)[]): (string | number)[] =>

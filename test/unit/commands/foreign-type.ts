@@ -1,5 +1,5 @@
 /** Makes an existing key look like one of another type, for the type checks of commands. */
-import { TYPE_LIST, TYPE_SHIFT, WORD_META } from '../../../src/keyspace/entry.ts';
+import { TYPE_LIST, TYPE_SHIFT, WORD_META } from '../../../src/storage/keyspace/entry.ts';
 import type { InProcess } from './in-process.ts';
 
 /** Turns the string `key` (database 0) into what passes for a list. Nothing may be done to its value afterwards. */

@@ -1,7 +1,7 @@
 /** Deadlines of single fields: replies, what is seen when, what upkeep removes, and that a replay comes to the same state. */
 import fc from 'fast-check';
 import { describe, expect, it, test } from 'vitest';
-import { ShardMaintenance } from '../../../src/dispatch/shard-maintenance.ts';
+import { ShardMaintenance } from '../../../src/engine/dispatch/shard-maintenance.ts';
 import { Args } from '../../../src/resp/args.ts';
 import { InProcess } from './in-process.ts';
 

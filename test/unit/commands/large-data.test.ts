@@ -1,9 +1,9 @@
-/** Every command on a large value, as bench/large-data.ts measures them: none may take time that grows faster than the value. */
+/** Every command on a large value, as bench/server/large/large-data.ts measures them: none may take time that grows faster than the value. */
 import { afterAll, describe, expect, it } from 'vitest';
-import { encode, type LargeCase, type LargeGroup } from '../../../bench/large-case.ts';
-import { LARGE_GROUPS, WITHOUT_CASE } from '../../../bench/large-cases.ts';
-import type { Command } from '../../../src/command-api/command.ts';
+import { encode, type LargeCase, type LargeGroup } from '../../../bench/server/large/large-case.ts';
+import { LARGE_GROUPS, WITHOUT_CASE } from '../../../bench/server/large/large-cases.ts';
 import { COMMANDS } from '../../../src/commands/command-table.ts';
+import type { Command } from '../../../src/engine/api/command.ts';
 import { InProcess } from './in-process.ts';
 
 /** Beyond the sizes up to which commands keep their private memory for the next one: what grows, grows each time. */

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { beforeEach, describe, expect, test } from 'vitest';
-import { ERR } from '../../../src/command-api/errors.ts';
+import { ERR } from '../../../src/engine/api/errors.ts';
 import { InProcess } from './in-process.ts';
 import { keyInShard } from './seed-keys.ts';
 

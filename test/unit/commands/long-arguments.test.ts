@@ -1,8 +1,8 @@
 /** Long arguments that are almost valid: reading them takes time in proportion to their length. */
 import { expect, test } from 'vitest';
-import { parseLooseInteger, parseMemory, splitWords } from '../../../src/admin/settings-words.ts';
-import { parseManifest } from '../../../src/persistence/aof-manifest.ts';
-import { commandLines, SEED } from '../../differential/command-lines.ts';
+import { parseLooseInteger, parseMemory, splitWords } from '../../../src/config/settings-words.ts';
+import { parseManifest } from '../../../src/storage/files/aof-manifest.ts';
+import { commandLines, SEED } from '../../e2e/differential/command-lines.ts';
 import { InProcess } from './in-process.ts';
 
 const LENGTH = 50_000;

@@ -1,5 +1,5 @@
 import { beforeEach, expect, test } from 'vitest';
-import { decodeReply, type Reply } from '../../server/reply-reader.ts';
+import { decodeReply, type Reply } from '../../support/reply-reader.ts';
 import { InProcess } from './in-process.ts';
 
 let server: InProcess;

@@ -1,8 +1,8 @@
 /** Puts strings into the keyspace of an in-process server and reads them back, past all commands. */
 import { HalfSipHash } from '../../../native-free-shm/half-siphash.ts';
-import { NO_DEADLINE } from '../../../src/keyspace/entry.ts';
-import type { Keyspace } from '../../../src/keyspace/keyspace.ts';
-import { shardOfSlot, slotOf } from '../../../src/keyspace/slot.ts';
+import { NO_DEADLINE } from '../../../src/storage/keyspace/entry.ts';
+import type { Keyspace } from '../../../src/storage/keyspace/keyspace.ts';
+import { shardOfSlot, slotOf } from '../../../src/storage/keyspace/slot.ts';
 import type { InProcess } from './in-process.ts';
 
 /** The hash key of the in-process server. */

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { isSecretArgument } from '../../../src/command-api/secret-arguments.ts';
 import { COMMANDS } from '../../../src/commands/command-table.ts';
+import { isSecretArgument } from '../../../src/engine/api/secret-arguments.ts';
 import { Args } from '../../../src/resp/args.ts';
 import { InProcess } from './in-process.ts';
 

@@ -1,5 +1,5 @@
 import { beforeEach, describe, expect, it } from 'vitest';
-import { decodeReply, type Reply, ReplyError } from '../../server/reply-reader.ts';
+import { decodeReply, type Reply, ReplyError } from '../../support/reply-reader.ts';
 import { InProcess } from './in-process.ts';
 
 let server: InProcess;

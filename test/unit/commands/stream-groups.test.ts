@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { fromRows } from '../../differential/arbitrary-parts.ts';
-import { STREAMS } from '../../differential/stream-arbitraries.ts';
+import { fromRows } from '../../e2e/differential/arbitrary-parts.ts';
+import { STREAMS } from '../../e2e/differential/stream-arbitraries.ts';
 import { InProcess } from './in-process.ts';
 
 type Word = string | number;

@@ -1,6 +1,6 @@
 /** Idempotent producers: XADD with IDMP and IDMPAUTO, XCFGSET, XIDMPRECORD. */
 import { describe, expect, it } from 'vitest';
-import { replay } from '../persistence/stored-state.ts';
+import { replay } from '../storage/files/stored-state.ts';
 import { InProcess } from './in-process.ts';
 
 const add = (server: InProcess, producer: string, id: string | number, value = 'v'): string =>

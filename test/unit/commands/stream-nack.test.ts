@@ -1,6 +1,6 @@
 /** XNACK, and XREADGROUP with CLAIM: entries that one consumer could not handle go to another one. */
 import { describe, expect, it } from 'vitest';
-import { decodeReply, type Reply } from '../../server/reply-reader.ts';
+import { decodeReply, type Reply } from '../../support/reply-reader.ts';
 import { InProcess } from './in-process.ts';
 
 type Word = string | number;

@@ -1,7 +1,7 @@
 /** KEEPREF, DELREF and ACKED: entries are deleted although, or only if no, groups refer to them. XDELEX, XACKDEL, XADD, XTRIM. */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { LEFT_OUT_OF_JOURNALS, replay, stateOf } from '../persistence/stored-state.ts';
+import { LEFT_OUT_OF_JOURNALS, replay, stateOf } from '../storage/files/stored-state.ts';
 import { InProcess } from './in-process.ts';
 
 type Word = string | number;

@@ -2,11 +2,12 @@
  * Finds handlers that change data without `CommandContext.signalModified`: their journal entries would be lost. The first commands of each server are looked at,
  * while it has little data: there tests try commands one by one.
  */
-import { COUNTER } from '../../../src/admin/server-counters.ts';
-import type { Command } from '../../../src/command-api/command.ts';
-import type { CommandContext } from '../../../src/command-api/command-context.ts';
-import { payloadOf } from '../../../src/keyspace/rdb-payload.ts';
+
+import type { Command } from '../../../src/engine/api/command.ts';
+import type { CommandContext } from '../../../src/engine/api/command-context.ts';
+import { COUNTER } from '../../../src/engine/stats/server-counters.ts';
 import type { Args } from '../../../src/resp/args.ts';
+import { payloadOf } from '../../../src/storage/keyspace/rdb-payload.ts';
 
 const MOST_COMMANDS = 200;
 const MOST_BYTES = 20_000;

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { EmbeddedHost } from '../../../src/embedded/embedded-host.ts';
-import { pauseFor } from '../../server/wait-until.ts';
+import { pauseFor } from '../../support/wait-until.ts';
 
 function setUp() {
   const host = new EmbeddedHost(() => {});

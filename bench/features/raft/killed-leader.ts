@@ -1,0 +1,48 @@
+/** The time from kill -9 of the leader until a follower acknowledges a write. */
+import { PATIENCE_MS, waitUntil } from '../../../test/support/wait-until.ts';
+import { percentile } from '../../support/reply-times.ts';
+import { tableHead, tableLine } from '../../support/run-options.ts';
+import { MEMBERS, type MeasuredGroup, type StoreClient } from './measured-group.ts';
+
+const ATTEMPT_MS = 20;
+const WRITES_BEFORE = 100;
+
+/** Each attempt has its own connection, because a write that went to the dead leader may wait for seconds. */
+async function firstWriteMs(group: MeasuredGroup, member: number): Promise<number> {
+  const clients: StoreClient[] = [];
+  const times: number[] = [];
+  const attempt = async () => {
+    const client = await group.connect(member, 'index');
+    clients.push(client);
+    client.write('probe').then(() => times.push(performance.now()), client.close);
+    return times.length > 0;
+  };
+  await waitUntil(`a write to ${group.name}`, attempt, PATIENCE_MS, ATTEMPT_MS);
+  for (const client of clients) client.close();
+  return times[0];
+}
+
+async function outageMs(group: MeasuredGroup, round: number): Promise<number> {
+  const leader = await group.leader();
+  const follower = (leader + 1) % MEMBERS;
+  const keys = Array.from({ length: WRITES_BEFORE }, (_, i) => `before:${round}:${i}`);
+  const client = await group.connect(follower, 'index');
+  for (const key of keys) await client.write(key);
+  const killedMs = performance.now();
+  await group.kill(leader);
+  const backMs = await firstWriteMs(group, follower);
+  for (const key of keys) await client.read(key);
+  client.close();
+  await group.restart(leader);
+  return backMs - killedMs;
+}
+
+export async function outageTable(groups: readonly MeasuredGroup[], kills: number): Promise<string[]> {
+  const lines = [tableHead([`no writes after a killed leader, ${kills} times`, 'least ms', 'median ms', 'most ms'])];
+  for (const group of groups) {
+    const times: number[] = [];
+    while (times.length < kills) times.push(await outageMs(group, times.length));
+    lines.push(tableLine([group.name, ...[0, 0.5, 1].map((share) => percentile(times, share).toFixed(0))]));
+  }
+  return lines;
+}

@@ -1,0 +1,119 @@
+/** Reads and writes of single keys, the same for both servers. */
+import { tableHead, tableLine } from '../../support/run-options.ts';
+import { alternate, type Figures } from '../../support/taking-turns.ts';
+import { MEMBERS, type MeasuredGroup, measure, type ReadMode } from './measured-group.ts';
+
+export const KEYS = Array.from({ length: 10_000 }, (_, i) => `key:${i}`);
+
+export interface Effort {
+  readonly rounds: number;
+  readonly seconds: number;
+}
+
+export interface QuorumLoad {
+  readonly name: string;
+  /** The share of reads. */
+  readonly reads: number;
+  readonly clients?: number;
+  readonly mode?: ReadMode;
+  readonly atFollower?: boolean;
+  readonly goal?: { readonly rate: number; readonly timesEtcd?: number } | { readonly p50: number };
+}
+
+export const LOADS: readonly QuorumLoad[] = [
+  { name: 'writes', reads: 0, goal: { rate: 13_000, timesEtcd: 3 } },
+  { name: 'writes, 100 clients', reads: 0, clients: 100, goal: { rate: 16_000 } },
+  { name: 'writes, 1 client', reads: 0, clients: 1, goal: { p50: 0.8 } },
+  { name: 'writes through a follower', reads: 0, atFollower: true },
+  { name: 'reads, LOG', reads: 1, mode: 'log' },
+  { name: 'reads, INDEX', reads: 1, goal: { rate: 20_000, timesEtcd: 3 } },
+  { name: 'reads, LEASE', reads: 1, mode: 'lease', goal: { rate: 45_000 } },
+  { name: 'reads at a follower, STALE', reads: 1, mode: 'stale', atFollower: true, goal: { rate: 40_000 } },
+  { name: 'reads at a follower that has the token, AFTER', reads: 1, mode: 'after', atFollower: true },
+  { name: 'reads, LOG, 1 client', reads: 1, clients: 1, mode: 'log' },
+  { name: 'reads, INDEX, 1 client', reads: 1, clients: 1 },
+  { name: 'reads, LEASE, 1 client', reads: 1, clients: 1, mode: 'lease' },
+  { name: '80 % reads, LOG', reads: 0.8, mode: 'log' },
+  { name: '80 % reads, INDEX', reads: 0.8, goal: { rate: 13_000 } },
+  { name: '80 % reads, LEASE', reads: 0.8, mode: 'lease' },
+];
+
+async function connectAll(group: MeasuredGroup, { clients = 50, mode = 'index', atFollower }: Partial<QuorumLoad>) {
+  const member = ((await group.leader()) + (atFollower ? 1 : 0)) % MEMBERS;
+  return Promise.all(Array.from({ length: clients }, () => group.connect(member, mode)));
+}
+
+export async function writeAllKeys(group: MeasuredGroup): Promise<void> {
+  const keys = KEYS.values();
+  const writers = (await connectAll(group, {})).map(async (client) => {
+    for (const key of keys) await client.write(key);
+    client.close();
+  });
+  await Promise.all(writers);
+}
+
+async function runLoad(group: MeasuredGroup, load: QuorumLoad, seconds: number): Promise<Figures> {
+  const clients = await connectAll(group, load);
+  const operations = clients.map((client) => () => {
+    const key = KEYS[Math.floor(Math.random() * KEYS.length)];
+    return Math.random() < load.reads ? client.read(key) : client.write(key);
+  });
+  await measure(group, operations, seconds / 10);
+  const figures = await measure(group, operations, seconds);
+  for (const client of clients) client.close();
+  return figures;
+}
+
+/** Code that runs once per round needs many rounds until it is compiled, and a single client makes the most. */
+export async function warmUp(group: MeasuredGroup, seconds: number): Promise<void> {
+  for (const clients of [1, 50]) await runLoad(group, { name: 'warm-up', reads: 0.3, clients }, 2 * seconds);
+}
+
+export interface LoadResult {
+  readonly load: QuorumLoad;
+  readonly skein: Figures;
+  readonly etcd: Figures | undefined;
+}
+
+/** Skein is the first of `groups`. */
+export async function compare(groups: MeasuredGroup[], load: QuorumLoad, effort: Effort): Promise<LoadResult> {
+  const able = groups.filter(({ modes }) => modes.includes(load.mode ?? 'index'));
+  for (const group of able) await runLoad(group, load, effort.seconds / 2);
+  const [skein, etcd] = await alternate(able, effort.rounds, (group) => runLoad(group, load, effort.seconds));
+  return { load, skein: skein[1], etcd: etcd?.[1] };
+}
+
+function verdict({ load: { goal }, skein, etcd }: LoadResult): string {
+  const judged = (text: string, isMet: boolean) => `${text}: ${isMet ? 'met' : '**missed**'}`;
+  if (goal === undefined) return '';
+  if ('p50' in goal) return judged(`p50 ≤ ${goal.p50} ms`, skein['p50'] <= goal.p50);
+  const rate = judged(`≥ ${goal.rate}`, skein['rate'] >= goal.rate);
+  if (!goal.timesEtcd || !etcd) return rate;
+  return `${rate}; ${judged(`≥ ${goal.timesEtcd} ×`, skein['rate'] >= goal.timesEtcd * etcd['rate'])}`;
+}
+
+const ratio = ({ skein, etcd }: LoadResult) => (etcd ? (skein['rate'] / etcd['rate']).toFixed(2) : '–');
+const COLUMNS = ['a second', 'p50 ms', 'p99 ms', 'servers µs'];
+const cells = ({ rate, p50, p99, servers }: Figures) => [
+  rate.toFixed(0),
+  p50.toFixed(2),
+  p99.toFixed(2),
+  servers.toFixed(0),
+];
+
+export function fullTable(results: readonly LoadResult[]): string[] {
+  const line = (name: string, server: string, figures: Figures, ...rest: string[]) =>
+    tableLine([name, server, ...cells(figures), figures['generator'].toFixed(0), ...rest]);
+  return [
+    tableHead(['load', 'server', ...COLUMNS, 'generator µs', '× etcd', 'goal']),
+    ...results.flatMap((result) => [
+      line(result.load.name, 'Skein', result.skein, ratio(result), verdict(result)),
+      ...(result.etcd ? [line('', 'etcd', result.etcd, '', '')] : []),
+    ]),
+  ];
+}
+
+export function shortTable(results: readonly LoadResult[]): string[] {
+  const lines = results.map((result) => tableLine([result.load.name, ...cells(result.skein), ratio(result)]));
+  return [tableHead(['load', ...COLUMNS, '× etcd']), ...lines];
+}

@@ -1,0 +1,86 @@
+/**
+ * Measures the tables of docs/guide/tuning.md as `skein tune` does, and writes them into that file.
+ *
+ *   npm run bench:tuning -- [--seconds 210] [--only regex]
+ */
+import { readFileSync, writeFileSync } from 'node:fs';
+import { availableParallelism, tmpdir } from 'node:os';
+import { parseArgs } from 'node:util';
+import { compareSettings } from '../../src/tools/tune/comparison.ts';
+import { LoadGenerator } from '../../src/tools/tune/load-generator.ts';
+import { machineFacts } from '../../src/tools/tune/machine-facts.ts';
+import { withServers } from '../../src/tools/tune/run-tune.ts';
+import {
+  baselineOf,
+  MOST_SHARDS,
+  MOST_WORKERS,
+  type TrialSettings,
+  usualChoices,
+} from '../../src/tools/tune/trial-settings.ts';
+import { trialCells } from '../../src/tools/tune/tune-report.ts';
+import { GOALS } from '../../src/tools/tune/verdict.ts';
+import { USUAL_WORKLOAD, type Workload, workloadText } from '../../src/tools/tune/workload.ts';
+import { bundleServer } from '../../test/support/server-bundle.ts';
+import { conditions, tableHead, tableLine } from '../support/run-options.ts';
+
+const DOCUMENT = new URL('../../docs/guide/tuning.md', import.meta.url);
+const ROUNDS = 5;
+const baseline = baselineOf(usualChoices(availableParallelism()), 'off');
+
+function each<Name extends keyof TrialSettings>(
+  name: Name,
+  values: TrialSettings[Name][],
+  base = baseline,
+): TrialSettings[] {
+  return [...new Set(values)].map((value) => ({ ...base, [name]: value }));
+}
+
+const workers = [baseline.workers, 1, Math.min(MOST_WORKERS, 4 * baseline.workers)];
+const shards = [baseline.shards, 1, Math.min(MOST_SHARDS, 8 * baseline.shards)];
+const WRITES = { mix: { set: 1 } };
+
+const TABLES: readonly [name: string, workload: Partial<Workload>, candidates: TrialSettings[]][] = [
+  ['workers', {}, each('workers', workers)],
+  ['workers, pipeline', { pipeline: 16 }, each('workers', workers)],
+  ['routing', {}, each('connection-routing', ['slot', 'even'])],
+  ['routing, hash tags', { pipeline: 16, slots: 'client' }, each('connection-routing', ['slot', 'even'])],
+  ['shards', { pipeline: 16 }, each('shards', shards)],
+  ['shards, always', WRITES, each('shards', shards, { ...baseline, fsync: 'always' })],
+  ['cross-shard', { pipeline: 16 }, each('cross-shard', ['auto', 'ring'])],
+  ['fsync', WRITES, each('fsync', ['everysec', 'always', 'no', 'off'])],
+];
+
+function place(name: string, text: string): void {
+  const old = readFileSync(DOCUMENT, 'utf8');
+  const part = new RegExp(`(?<=<!-- measured: ${name} -->\n).*?(?=<!-- end -->)`, 's');
+  if (!part.test(old)) throw new Error(`docs/guide/tuning.md has no place for: ${name}`);
+  writeFileSync(
+    DOCUMENT,
+    old.replace(part, () => `${text}\n`),
+  );
+  console.log(`${text}\n`);
+}
+
+const { values } = parseArgs({
+  options: { seconds: { type: 'string', default: '210' }, only: { type: 'string', default: '' } },
+});
+const trialMs = (1000 * Number(values.seconds)) / TABLES.flatMap(([, , candidates]) => candidates).length;
+await withServers(await bundleServer(), tmpdir(), async (servers) => {
+  const { syncMs, busy } = await machineFacts(servers.folder);
+  place(
+    'machine',
+    `${conditions(ROUNDS)} A sync took ${syncMs.toFixed(2)} ms. At the start other programs used ${Math.round(100 * busy)} % of the CPU.`,
+  );
+  const generator = new LoadGenerator();
+  for (const [name, changes, candidates] of TABLES.filter(([name]) => new RegExp(values.only).test(name))) {
+    const workload = { ...USUAL_WORKLOAD, ...changes };
+    const trials = await compareSettings(
+      { servers, generator, workload, rounds: ROUNDS },
+      candidates,
+      trialMs * candidates.length,
+    );
+    const [head, ...rows] = trialCells(trials, GOALS.throughput);
+    place(name, [`${workloadText(workload)}:`, '', tableHead(head), ...rows.map(tableLine)].join('\n'));
+  }
+  await generator.close();
+});

@@ -1,0 +1,66 @@
+/** GET and SET by memtier_benchmark. */
+import { execFile } from 'node:child_process';
+import { promisify } from 'node:util';
+import type { Workload } from '../../src/tools/tune/workload.ts';
+import type { ServerProcess } from '../../test/support/server-process.ts';
+import { infoNumber } from './compare-servers.ts';
+import { cpuMs } from './process-use.ts';
+
+export const MEMTIER = 'memtier_benchmark';
+
+/** The line "Totals" of its report. */
+export function totalsOf(report: string): { perSecond: number; p50Ms: number; p99Ms: number } {
+  const [head, totals] = [/^Type .*/m, /^Totals .*/m].map(
+    (line) => line.exec(report)?.[0].replaceAll(' Latency', '').split(/ +/) ?? [],
+  );
+  const figure = (column: string) => {
+    const value = Number(totals[head.indexOf(column)]);
+    if (Number.isNaN(value)) throw new Error(`${MEMTIER} reported no ${column}:\n${report}`);
+    return value;
+  };
+  return { perSecond: figure('Ops/sec'), p50Ms: figure('p50'), p99Ms: figure('p99') };
+}
+
+async function memtier({ port }: ServerProcess, { keys, valueBytes }: Workload, options: object): Promise<string> {
+  const all = { server: '127.0.0.1', port, 'data-size': valueBytes, 'key-minimum': 1, 'key-maximum': keys, ...options };
+  const args = Object.entries(all).map(([name, value]) => `--${name}=${value}`);
+  return (await promisify(execFile)(MEMTIER, [...args, '--hide-histogram', '--distinct-client-seed'])).stdout;
+}
+
+/** Sets each key once, so that every GET finds a value. */
+export async function fillByMemtier(server: ServerProcess, workload: Workload): Promise<void> {
+  await memtier(server, workload, {
+    threads: 1,
+    clients: 1,
+    pipeline: 64,
+    ratio: '1:0',
+    'key-pattern': 'S:S',
+    requests: workload.keys,
+  });
+}
+
+export async function measureByMemtier(
+  server: ServerProcess,
+  workload: Workload,
+  seconds: number,
+  mostThreads: number,
+) {
+  const { mix, clients, pipeline } = workload;
+  // it takes the clients per thread
+  let threads = mostThreads;
+  while (clients % threads !== 0) threads--;
+  const used = async () => ({
+    cpu: cpuMs(server.pid),
+    commands: (await infoNumber(server, 'total_commands_processed'))!,
+  });
+  const before = await used();
+  const report = await memtier(server, workload, {
+    threads,
+    clients: clients / threads,
+    pipeline,
+    ratio: `${mix['set']}:${mix['get']}`,
+    'test-time': Math.ceil(seconds),
+  });
+  const after = await used();
+  return { ...totalsOf(report), cpuMicros: (1000 * (after.cpu - before.cpu)) / (after.commands - before.commands) };
+}

@@ -1,0 +1,49 @@
+/** Measures servers in turns, and shows the medians of their figures beside those of stock Redis. */
+import { inTurns, mediansOf } from '../../src/tools/tune/rounds.ts';
+
+type Row = readonly (string | number)[];
+
+/** Names of figures, each with its number of decimals. */
+export type Columns = readonly (readonly [string, number])[];
+
+/** Figures of a server in one round, by name. */
+export type Figures = Readonly<Record<string, number>>;
+
+/** Measures each server once per round. Each round starts with another server. Returns medians by server. */
+export async function alternate<S extends { readonly name: string }>(
+  all: readonly S[],
+  rounds: number,
+  once: (server: S) => Promise<Figures>,
+): Promise<[string, Figures][]> {
+  const found = await inTurns(all, rounds, async (server, round) => {
+    const figures = await once(server);
+    const shown = Object.entries(figures).map(([name, value]) => `${name} ${value.toFixed(2)}`);
+    process.stderr.write(`${round + 1}/${rounds} ${server.name}: ${shown.join(', ')}\n`);
+    return figures;
+  });
+  return all.map(({ name }, at) => [name, mediansOf(found[at])]);
+}
+
+/** Table rows: each figure with its ratio to stock Redis. */
+function figureRows(results: readonly [string, Figures][], columns: Columns): Row[] {
+  const stock = results[0][1];
+  return results.map(([name, figures]) => [
+    name,
+    ...columns.flatMap(([column, digits]) => [
+      figures[column].toFixed(digits),
+      stock[column] > 0 ? (figures[column] / stock[column]).toFixed(2) : '–',
+    ]),
+  ]);
+}
+
+function figureHead(columns: Columns): Row {
+  return ['server', ...columns.flatMap(([column]) => [column, '× redis'])];
+}
+
+/** A section of a report. The first of `results` is stock Redis. */
+export function figureTable(title: string, columns: Columns, results: readonly [string, Figures][]): string {
+  const head = figureHead(columns);
+  const rows = figureRows(results, columns);
+  const line = (cells: Row) => `| ${cells.join(' | ')} |`;
+  return [`## ${title}`, '', line(head), line(head.map(() => '---')), ...rows.map(line), ''].join('\n');
+}

@@ -1,9 +1,0 @@
-/** The commands of INFO commandstats. */
-import type { InfoCommand } from '../admin/info-source.ts';
-import type { CommandTable } from './command.ts';
-
-/** Hidden subcommands count for their container. */
-export function infoCommands({ byId: commands }: CommandTable): InfoCommand[] {
-  const byName = Map.groupBy(commands, (command) => command.shownName);
-  return [...byName].map(([name, commands]) => ({ name, ids: commands.map((command) => command.id) }));
-}

@@ -1,0 +1,187 @@
+/** CONFIG GET and CONFIG SET without their replies. Names, values and errors are byte strings. */
+
+import type { Setting } from './setting.ts';
+import { missingFeatureOf, valueWords } from './setting.ts';
+import type { SettingValue } from './settings-codec.ts';
+import { Refusal } from './settings-codec.ts';
+import { FIXED_WITH_RAFT } from './settings-raft.ts';
+import type { SettingsStore } from './settings-store.ts';
+import type { SettingName } from './settings-table.ts';
+import { settingByName, settingNames } from './settings-table.ts';
+
+/** What CONFIG SET needs from the server. */
+export interface ConfigSetContext {
+  /** The client is on this machine: for enable-protected-configs local. */
+  localClient: boolean;
+  loading: boolean;
+  /** Real path of a directory, relative to `base`; null if it does not exist. */
+  directory(base: string, path: string): string | null;
+  /** Applies changes that are already in the store. Returns null, or why that is impossible. `undo` is for a failure that shows later. */
+  apply(names: readonly string[], undo: () => void): string | null;
+  /** Called at last if the server has to listen elsewhere, or change its workers. `undo` restores all old values: for the case that it cannot. */
+  askAcceptor(kind: 'listen' | 'resize', undo: () => void): void;
+}
+
+type KnownSetting = Setting<SettingName>;
+
+function configurable(name: string): KnownSetting | undefined {
+  const setting = settingByName(name);
+  return setting?.fileOnly ? undefined : setting;
+}
+
+/** One pair of a CONFIG SET. */
+interface Wanted {
+  setting: KnownSetting;
+  /** As the client wrote it, in lower case; may be an alias. */
+  name: string;
+  words: string[];
+}
+
+/** globMatch of src/storage/keyspace/glob.ts. Imports from there are not allowed, so the caller passes it. */
+export type GlobMatch = (
+  pattern: Uint8Array,
+  ps: number,
+  pe: number,
+  text: Uint8Array,
+  ts: number,
+  te: number,
+  nocase: boolean,
+) => boolean;
+
+/** Names and values that match any pattern, in the order of the patterns and of the table. Names without wildcards return as written. */
+export function configGet(store: SettingsStore, patterns: readonly string[], globMatch: GlobMatch): [string, string][] {
+  const found = new Map<string, [string, string]>();
+  const show = (setting: KnownSetting, shownName: string): void => {
+    const key = shownName.toLowerCase();
+    if (!found.has(key)) found.set(key, [shownName, setting.codec.format(store.value(setting.name))]);
+  };
+  for (const pattern of patterns) {
+    if (!/[*?[]/.test(pattern)) {
+      const setting = configurable(pattern);
+      if (setting !== undefined) show(setting, pattern);
+      continue;
+    }
+    const glob = Buffer.from(pattern, 'latin1');
+    for (const name of settingNames()) {
+      const setting = configurable(name);
+      const bytes = Buffer.from(name, 'latin1');
+      if (setting !== undefined && !setting.isHidden && globMatch(glob, 0, glob.length, bytes, 0, bytes.length, true))
+        show(setting, name);
+    }
+  }
+  return [...found.values()];
+}
+
+/** The error of a CONFIG SET. */
+export function failed(name: string, reason: string): string {
+  return `ERR CONFIG SET failed (possibly related to argument '${name}') - ${reason}`;
+}
+
+/**
+ * Sets all pairs or none. Returns null, or the text of the error reply. `apply` is called for each changed setting after the store has all
+ * new values. If it refuses one, all old values are restored and applied again.
+ */
+export function configSet(
+  store: SettingsStore,
+  pairs: readonly (readonly [string, string])[],
+  context: ConfigSetContext,
+): string | null {
+  const wanted = findSettings(store, pairs, context);
+  if (typeof wanted === 'string') return wanted.replace(/[\r\n]/g, ' ');
+  let error: string | null = null;
+  const before = new Map<SettingName, SettingValue>();
+  const names = new Map<SettingName, string>();
+  const fits = store.change(() => {
+    const changes = new Map<SettingName, SettingValue>();
+    for (const { setting, name, words } of wanted) {
+      const previous = changes.get(setting.name) ?? store.value(setting.name);
+      const value = setting.codec.parse(words, {
+        previous,
+        starting: false,
+        first: true,
+        directory: context.directory,
+      });
+      const problem = value instanceof Refusal ? value.reason : refusalOf(store, setting, value);
+      if (problem !== null || value instanceof Refusal) {
+        error = failed(name, problem ?? '');
+        return null;
+      }
+      if (value === previous && !setting.namesFile) continue;
+      if (!before.has(setting.name)) before.set(setting.name, previous);
+      names.set(setting.name, name);
+      changes.set(setting.name, value);
+    }
+    return changes;
+  });
+  if (error !== null) return error;
+  if (!fits) return failed(wanted[0].name, 'the texts of all settings together are too long');
+  return applyAll(store, before, names, context);
+}
+
+/** Why a valid value is refused, or null. */
+function refusalOf(store: SettingsStore, setting: KnownSetting, value: SettingValue): string | null {
+  const { name } = setting;
+  const isFixed = store.flag('raft') && FIXED_WITH_RAFT.includes(name) && value !== store.value(name);
+  if (isFixed) return 'a member of a Raft group cannot change it';
+  return missingFeatureOf(setting, value);
+}
+
+/** Finds the settings of all pairs. Returns the first error instead, if there is one. */
+function findSettings(
+  store: SettingsStore,
+  pairs: readonly (readonly [string, string])[],
+  context: ConfigSetContext,
+): Wanted[] | string {
+  const wanted: Wanted[] = [];
+  const allowed = store.text('enable-protected-configs');
+  const guardOpen = allowed === 'yes' || (allowed === 'local' && context.localClient);
+  for (const [given, value] of pairs) {
+    const setting = configurable(given);
+    if (setting === undefined) return `ERR Unknown option or number of arguments for CONFIG SET - '${given}'`;
+    if (setting.atStart) return failed(given, "can't set immutable config");
+    if (setting.isProtected && !guardOpen) return failed(given, "can't set protected config");
+    if (setting.notWhileLoading && context.loading) return 'LOADING Redis is loading the dataset in memory';
+    const name = given.toLowerCase();
+    if (wanted.some((other) => other.name === name)) return failed(given, 'duplicate parameter');
+    wanted.push({ setting, name, words: valueWords(setting.codec, value) });
+  }
+  return wanted;
+}
+
+function applyAll(
+  store: SettingsStore,
+  before: ReadonlyMap<SettingName, SettingValue>,
+  names: ReadonlyMap<SettingName, string>,
+  context: ConfigSetContext,
+): string | null {
+  const applied: SettingName[] = [];
+  const undo = (): void => {
+    store.change(() => before);
+    for (const done of applied) context.apply([done], () => {});
+  };
+  for (const [setting, name] of names) {
+    applied.push(setting);
+    const reason = context.apply([setting], undo);
+    if (reason === null) continue;
+    undo();
+    return failed(name, reason);
+  }
+  if (applied.includes('workers')) context.askAcceptor('resize', undo);
+  else if (applied.some(opensSockets)) context.askAcceptor('listen', undo);
+  return null;
+}
+
+/** Does CONFIG SET answer when the server listens elsewhere? */
+export function opensSockets(name: string): boolean {
+  return settingByName(name)?.opensSockets === true;
+}
+
+/** True if nothing reads this setting, so that a change has no effect. */
+export function hasNoEffect(name: string): boolean {
+  return settingByName(name)?.implemented !== true;
+}
+
+/** Must logs hide the value of this setting? */
+export function isSecretSetting(name: string): boolean {
+  return settingByName(name)?.isSecret === true;
+}

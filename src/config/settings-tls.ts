@@ -1,0 +1,55 @@
+/** Settings for TLS. src/server/net/tls-material.ts reads them. */
+import { choice, INT_MAX, integer, text, yesNo } from './setting.ts';
+
+const FILE = { namesFile: true, implemented: true } as const;
+
+export const TLS_SETTINGS = [
+  integer('tls-port', 0, 0, 65535, 'TCP port for TLS, beside `port` or instead of it. 0 = none.', {
+    implemented: true,
+    opensSockets: true,
+  }),
+  text('tls-cert-file', '', 'Certificate of the server (PEM), followed by those between it and its authority.', FILE),
+  text('tls-key-file', '', 'Private key of the server (PEM).', FILE),
+  text('tls-key-file-pass', '', 'Passphrase of tls-key-file.', { isSecret: true, implemented: true }),
+  text('tls-client-cert-file', '', 'Certificate for outgoing connections. Without it, they use tls-cert-file.', FILE),
+  text('tls-client-key-file', '', 'Private key for outgoing connections.', FILE),
+  text('tls-client-key-file-pass', '', 'Passphrase of tls-client-key-file.', { isSecret: true, implemented: true }),
+  text('tls-dh-params-file', '', 'Diffie-Hellman parameters (PEM). Without it, the TLS library chooses them.', FILE),
+  text('tls-ca-cert-file', '', 'File with the certificates of the authorities that clients may have.', FILE),
+  text(
+    'tls-ca-cert-dir',
+    '',
+    'Folder with the certificates of such authorities, under the names that `openssl rehash` gives them.',
+    FILE,
+  ),
+  choice(
+    'tls-auth-clients',
+    ['no', 'yes', 'optional'],
+    'yes',
+    'Whether TLS clients need a certificate. optional = one is checked if the client has it.',
+    { implemented: true },
+  ),
+  yesNo('tls-replication', 'no', 'Use TLS for the connection to the master.', { implemented: true }),
+  yesNo('tls-cluster', 'no', 'Use TLS between the nodes of a cluster or Raft group.', { implemented: true }),
+  text('tls-protocols', '', 'Allowed versions, of TLSv1, TLSv1.1, TLSv1.2 and TLSv1.3. Empty = the last two.', {
+    implemented: true,
+  }),
+  text('tls-ciphers', '', 'Ciphers for TLS 1.2 and older, in OpenSSL notation.', { implemented: true }),
+  text('tls-ciphersuites', '', 'Cipher suites for TLS 1.3.', { implemented: true }),
+  yesNo('tls-prefer-server-ciphers', 'no', "Prefer the server's order of ciphers to the client's.", {
+    implemented: true,
+  }),
+  yesNo('tls-session-caching', 'yes', 'Let clients resume TLS sessions, which saves most of the work of a handshake.', {
+    implemented: true,
+  }),
+  integer(
+    'tls-session-cache-size',
+    20480,
+    0,
+    INT_MAX,
+    'Number of sessions that Redis keeps for clients without session tickets. Skein resumes sessions by tickets, which it need not keep.',
+  ),
+  integer('tls-session-cache-timeout', 300, 0, INT_MAX, 'Seconds for which a client can resume a TLS session.', {
+    implemented: true,
+  }),
+] as const;

@@ -1,0 +1,192 @@
+/**
+ * ACL LOG: what users were refused, in shared memory.
+ *
+ *   control  Int32: | lock | entries | – … | order: the slots of the entries, oldest first, then the free slots |  then Float64: next id
+ *   slots    2 KiB each:  Float64 id, count, first ms, last ms | Int32 reason, context, lengths of object, user and client | their bytes
+ *
+ * All threads read and write under the lock.
+ * Invariant 1: `order` has each slot once.
+ */
+import { bufferOf, doublesOf, sparseBytes, wordsOf } from '../../../native-free-shm/shared-bytes.ts';
+import { underWordLock } from '../../../native-free-shm/word-lock.ts';
+
+/** Upper limit for acllog-max-len. */
+export const ACL_LOG_SLOTS = 16_384;
+const SLOT_BYTES = 2048;
+const SLOT_DOUBLES = SLOT_BYTES / 8;
+const SLOT_WORDS = SLOT_BYTES / 4;
+const HEAD_BYTES = 64;
+/** An entry keeps this much of a key or channel. */
+export const MAX_OBJECT_BYTES = 512;
+/** Sizes of object, user and client. */
+const ROOMS = [MAX_OBJECT_BYTES, 256, SLOT_BYTES - HEAD_BYTES - MAX_OBJECT_BYTES - 256] as const;
+
+const LOCK = 0;
+const ENTRIES = 1;
+const ORDER = 16;
+const CONTROL_WORDS = ORDER + ACL_LOG_SLOTS;
+
+const D_COUNT = 1;
+const D_FIRST = 2;
+const D_LAST = 3;
+const W_REASON = 8;
+const W_CONTEXT = 9;
+const W_LENGTHS = 10;
+
+/** As in Redis: an event joins one of the newest entries if that is like it and not older than this. */
+const SEARCHED = 10;
+const SAME_MS = 60_000;
+
+export const REFUSAL_REASONS = ['command', 'key', 'auth', 'channel'] as const;
+export const REFUSAL_CONTEXTS = ['toplevel', 'multi', 'lua'] as const;
+export type RefusalReason = (typeof REFUSAL_REASONS)[number];
+export type RefusalContext = (typeof REFUSAL_CONTEXTS)[number];
+
+/** Texts are byte strings (latin1), and are cut to their room. */
+export interface Refusal {
+  readonly reason: RefusalReason;
+  readonly context: RefusalContext;
+  /** The command, key or channel. */
+  readonly object: string;
+  readonly user: string;
+  /** The client's line of CLIENT LIST. */
+  readonly client: string;
+}
+
+export interface AclLogEntry extends Refusal {
+  readonly id: number;
+  readonly count: number;
+  readonly firstMs: number;
+  readonly lastMs: number;
+}
+
+export interface AclLogMemory {
+  control: SharedArrayBuffer;
+  slots: SharedArrayBuffer;
+}
+
+export function createAclLog(): AclLogMemory {
+  const control = new SharedArrayBuffer(CONTROL_WORDS * 4 + 8);
+  const order = new Int32Array(control, ORDER * 4, ACL_LOG_SLOTS);
+  for (let slot = 0; slot < ACL_LOG_SLOTS; slot++) order[slot] = slot;
+  return { control, slots: sparseBytes(ACL_LOG_SLOTS * SLOT_BYTES) };
+}
+
+export class AclLog {
+  private readonly words: Int32Array;
+  private readonly order: Int32Array;
+  private readonly nextId: Float64Array;
+  private readonly f64: Float64Array;
+  private readonly i32: Int32Array;
+  private readonly bytes: Buffer;
+
+  constructor(memory: AclLogMemory) {
+    this.words = new Int32Array(memory.control, 0, CONTROL_WORDS);
+    this.order = this.words.subarray(ORDER);
+    this.nextId = new Float64Array(memory.control, CONTROL_WORDS * 4, 1);
+    this.f64 = doublesOf(memory.slots);
+    this.i32 = wordsOf(memory.slots);
+    this.bytes = bufferOf(memory.slots);
+  }
+
+  /** `maxEntries`: acllog-max-len. */
+  add(refusal: Refusal, nowMs: number, maxEntries: number): void {
+    const texts = [refusal.object, refusal.user, refusal.client].map((text, i) => text.slice(0, ROOMS[i]));
+    underWordLock(this.words, LOCK, () => {
+      const { words, f64 } = this;
+      const known = this.findAlike(refusal, texts, nowMs);
+      if (known < 0) this.open(refusal, texts, nowMs);
+      else this.makeNewest(known);
+      const slot = this.order[words[ENTRIES] - 1];
+      f64[slot * SLOT_DOUBLES + D_COUNT]++;
+      f64[slot * SLOT_DOUBLES + D_LAST] = nowMs;
+      this.write(slot, 2, texts[2]);
+      this.trim(Math.min(Math.max(maxEntries, 0), ACL_LOG_SLOTS - 1));
+    });
+  }
+
+  /** The place in `order` of an entry that the refusal can join, or -1. */
+  private findAlike(refusal: Refusal, texts: readonly string[], nowMs: number): number {
+    const entries = this.words[ENTRIES];
+    for (let i = entries - 1; i >= Math.max(0, entries - SEARCHED); i--) {
+      const entry = this.read(this.order[i]);
+      const isRecent = nowMs - entry.firstMs <= SAME_MS;
+      const isAlike = entry.reason === refusal.reason && entry.context === refusal.context;
+      if (isRecent && isAlike && entry.object === texts[0] && entry.user === texts[1]) return i;
+    }
+    return -1;
+  }
+
+  private makeNewest(place: number): void {
+    const { order, words } = this;
+    const slot = order[place];
+    order.copyWithin(place, place + 1, words[ENTRIES]);
+    order[words[ENTRIES] - 1] = slot;
+  }
+
+  /** Begins a new entry, which is the newest. There is always a free slot. */
+  private open(refusal: Refusal, texts: readonly string[], nowMs: number): void {
+    const slot = this.order[this.words[ENTRIES]++];
+    const d = slot * SLOT_DOUBLES;
+    const w = slot * SLOT_WORDS;
+    this.f64[d] = this.nextId[0]++;
+    this.f64[d + D_COUNT] = 0;
+    this.f64[d + D_FIRST] = nowMs;
+    this.i32[w + W_REASON] = REFUSAL_REASONS.indexOf(refusal.reason);
+    this.i32[w + W_CONTEXT] = REFUSAL_CONTEXTS.indexOf(refusal.context);
+    for (let i = 0; i < texts.length; i++) this.write(slot, i, texts[i]);
+  }
+
+  private trim(most: number): void {
+    const { order, words } = this;
+    const surplus = words[ENTRIES] - most;
+    if (surplus <= 0) return;
+    const dropped = order.slice(0, surplus);
+    order.copyWithin(0, surplus, words[ENTRIES]);
+    order.set(dropped, most);
+    words[ENTRIES] = most;
+  }
+
+  private write(slot: number, text: number, latin1: string): void {
+    this.i32[slot * SLOT_WORDS + W_LENGTHS + text] = this.bytes.write(latin1, textPlace(slot, text), 'latin1');
+  }
+
+  private text(slot: number, text: number): string {
+    const at = textPlace(slot, text);
+    return this.bytes.toString('latin1', at, at + this.i32[slot * SLOT_WORDS + W_LENGTHS + text]);
+  }
+
+  private read(slot: number): AclLogEntry {
+    const d = slot * SLOT_DOUBLES;
+    const w = slot * SLOT_WORDS;
+    return {
+      id: this.f64[d],
+      count: this.f64[d + D_COUNT],
+      firstMs: this.f64[d + D_FIRST],
+      lastMs: this.f64[d + D_LAST],
+      reason: REFUSAL_REASONS[this.i32[w + W_REASON]],
+      context: REFUSAL_CONTEXTS[this.i32[w + W_CONTEXT]],
+      object: this.text(slot, 0),
+      user: this.text(slot, 1),
+      client: this.text(slot, 2),
+    };
+  }
+
+  /** Newest first. */
+  newest(count: number): AclLogEntry[] {
+    return underWordLock(this.words, LOCK, () => {
+      const entries = this.words[ENTRIES];
+      return Array.from({ length: Math.min(count, entries) }, (_, i) => this.read(this.order[entries - 1 - i]));
+    });
+  }
+
+  /** Ids continue. */
+  reset(): void {
+    underWordLock(this.words, LOCK, () => this.trim(0));
+  }
+}
+
+function textPlace(slot: number, text: number): number {
+  const before = text === 0 ? 0 : text === 1 ? ROOMS[0] : ROOMS[0] + ROOMS[1];
+  return slot * SLOT_BYTES + HEAD_BYTES + before;
+}

@@ -1,0 +1,520 @@
+/**
+ * What a data handler works with: it finds keys, reports changed keys and names effects. Each thread reuses its object for every operation.
+ *
+ *   begin ─► the handler runs ─► stageEffects ─┬─► publish ─► the caller releases the latches
+ *                 ▲                            │
+ *                 └─── beginNextOfBatch ◄──────┘   EXEC and scripts: the next command of the same operation
+ *
+ * Invariant 1: while a handler runs, this thread has the latches of all shards in `held`.
+ * Invariant 2: the records of an operation become visible together, after all of them are written (rule "closed records").
+ */
+
+import type { SlotView } from '../../features/cluster/redirects/slot-view.ts';
+import type { RaftWords } from '../../features/raft/raft-memory.ts';
+import type { Args } from '../../resp/args.ts';
+import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import type { KeyEvent } from '../../storage/keyspace/key-events.ts';
+import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
+import type { PayloadBuild } from '../../storage/keyspace/payload-build.ts';
+import { slotOf } from '../../storage/keyspace/slot.ts';
+import { ANY_RULES, DURABILITY_RULES, MEMORY_RULES, rulesTextOf } from '../../storage/shard/rules-text.ts';
+import { NOTIFY, PROCESS, SHARD } from '../../storage/shard/shared-memory.ts';
+import type { ReadTracking } from '../pubsub/read-tracking.ts';
+import type { ScriptRuntime } from '../scripting/script-runtime.ts';
+import { COUNTER } from '../stats/server-counters.ts';
+import type { Command } from './command.ts';
+import { DurabilityRules } from './durability-rules.ts';
+import { removeExpiredKey } from './expired-keys.ts';
+import { KeyChanges } from './key-changes.ts';
+import type { KeyVersions } from './key-versions.ts';
+import { LargeValues } from './large-values.ts';
+import { MemoryRules } from './memory-rules.ts';
+import { type ChangeListeners, ModifiedKeys, reportNewKeys } from './modified-keys.ts';
+import type { Past } from './past.ts';
+import type { RecordTaker, RecordWriter } from './record-taker.ts';
+import { Records } from './records.ts';
+import type { Session } from './session.ts';
+import type { StreamTaker } from './stream-taker.ts';
+import { recordValue } from './value-record.ts';
+
+// the compiler turns constants of this module into immediates
+const HITS = COUNTER.keyspaceHits;
+const MISSES = COUNTER.keyspaceMisses;
+const DURABILITY_VERSION = PROCESS.durabilityRules;
+const MEMORY_VERSION = PROCESS.memoryRules;
+
+export interface CommandContextParts {
+  /** By shard. */
+  spaces: readonly Keyspace[];
+  shardOfSlot: Uint8Array;
+  /** Who gets the records of changes; none: nothing is recorded. */
+  takers?: readonly RecordTaker[];
+  /** Gets them, too, while there are replicas. */
+  stream?: StreamTaker;
+  /** This thread's counters. */
+  counters: Float64Array;
+  args: Args;
+  reply: ReplyWriter;
+  random32: () => number;
+  /** From another context of this thread, whose operation also reports the keys that this one changes. */
+  modified?: ModifiedKeys;
+  /** From another context of this thread. */
+  keyChanges?: KeyChanges;
+}
+
+export class CommandContext {
+  readonly spaces: readonly Keyspace[];
+  /** The shard of each hash slot. */
+  readonly shardOfSlot: Uint8Array;
+  readonly records: Records;
+  /** This thread's counters. */
+  readonly counters: Float64Array;
+  private readonly random: () => number;
+
+  /** Unix ms. Constant during an operation, and never before the time of its shards (rule "time per shard"). */
+  nowMs = 0;
+  /** The monotonic ms of the batch, by which the age of unsynced records is measured. */
+  monotonicMs = 0;
+  db = 0;
+  args: Args;
+  reply: ReplyWriter;
+  /** Keyspace of the last lookup. */
+  ks: Keyspace;
+  /** Entry that typedRead or typedWrite found; 0: the key does not exist. */
+  entry = 0;
+  /** Number of changes by the running command. 0: the command itself is not recorded. */
+  dirty = 0;
+  /** CLIENT NO-TOUCH: reads do not update the access time. */
+  noTouch = false;
+  /** Records of a journal are replayed; they are not commands of clients. */
+  replaysRecords = false;
+  /** A command of the master of this replica runs: it is not refused, and sees keys whose time is over. */
+  obeysMaster = false;
+  /** During a replay: unix ms of its start. It is the access time of everything that the records use. */
+  loadedMs = 0;
+  /** The running command may change something. */
+  writes = false;
+  /** The operation may have several commands (EXEC, scripts). Their records are one transaction. */
+  isBatch = false;
+  /** A script runs the commands. Its flags decide whether they may run while memory is full (src/engine/dispatch/scripts.ts). */
+  inScript = false;
+  /** Scripts and functions of this thread; null only in tests. */
+  scripting: ScriptRuntime | null = null;
+  /** The client, for commands that always run on the thread of their client (CommandSpec.runsOnClientThread). */
+  session: Session | null = null;
+  /** A blocking command may block its client; false in EXEC and scripts. */
+  mayBlock = true;
+  /** The command of a blocked client runs again. It may read only keys of held shards. */
+  servesWaiter = false;
+  /** Long values: their bytes are copied without latches. */
+  large = new LargeValues();
+  /** The value of the running command's payload, if it was built beforehand (CommandSpec.payloadArg). */
+  build: PayloadBuild | null = null;
+  /** Words of the process (PROCESS); null only in tests. */
+  process: Int32Array | null = null;
+  /** Null: Raft is off, or this context applies records. */
+  raft: RaftWords | null = null;
+  /** Null: cluster mode is off, or this context replays records. */
+  slots: SlotView | null = null;
+  /** By region, while STATE.raft is set: 1 if the gate has admitted the running command there. */
+  readonly admitted: Uint8Array;
+  /** By shard: Int32 words of its header. SHARD.interest tells whether clients wait for keys or watch them. */
+  headerWords: readonly Int32Array[] = [];
+  /** Holds the SHARD_F64 words of each header, indexed by shard. */
+  headerTimes: readonly Float64Array[] = [];
+  /** Is notified of changes; null: no client can wait, watch or subscribe (replay, tests). */
+  listeners: ChangeListeners | null = null;
+  /** Bits of INTEREST and NOTIFY, read when the operation began. 0: no client needs to know which keys change, so none are collected. */
+  listening = 0;
+  /** Keys that clients with CLIENT TRACKING read; null: tracking is not possible (replay, tests). */
+  reads: ReadTracking | null = null;
+  /** Keys that the operation has changed, if `listening` is not 0. */
+  readonly modified: ModifiedKeys;
+  readonly keyChanges: KeyChanges;
+  /** `keyChanges`, if it was on when the operation began. */
+  changes: KeyChanges | null = null;
+  /** Set by the executor. */
+  versions: KeyVersions | null = null;
+  /** The running command has changed keys that have a history. */
+  owesHistory = false;
+  /** The running command reads this instead of the present, and `nowMs` is its time. */
+  past: Past | null = null;
+  /** proto-max-bulk-len: the longest string, in bytes. */
+  maxBulkBytes = 0;
+
+  /** Durability rules of this operation (rule "durability by key"); null: there are none. */
+  rules: DurabilityRules | null = null;
+  /** PROCESS.durabilityRules when `rules` was read. */
+  private rulesVersion = 0;
+  /** Memory rules of this operation; null: there are none. */
+  memoryRules: MemoryRules | null = null;
+  private memoryVersion = 0;
+  /** By argument index: hash and shard of the keys. The router fills both before the command runs. */
+  hashes = new Int32Array(64);
+  shardOfArg = new Int32Array(64);
+  /** Shards whose latches the operation has, ascending; the first `heldCount`. */
+  readonly held: Int32Array;
+  heldCount = 0;
+
+  /** The running command has named its effects, so the command itself is not recorded. */
+  hasExplicitEffects = false;
+
+  constructor(parts: CommandContextParts) {
+    this.spaces = parts.spaces;
+    this.shardOfSlot = parts.shardOfSlot;
+    this.records = new Records(parts.takers ?? [], parts.stream);
+    this.counters = parts.counters;
+    this.args = parts.args;
+    this.reply = parts.reply;
+    this.random = parts.random32;
+    this.modified = parts.modified ?? new ModifiedKeys();
+    this.keyChanges = parts.keyChanges ?? new KeyChanges(parts.spaces.length);
+    this.ks = parts.spaces[0];
+    this.admitted = new Uint8Array(parts.spaces.length).fill(1);
+    this.held = new Int32Array(parts.spaces.length);
+  }
+
+  get shards(): number {
+    return this.spaces.length;
+  }
+
+  /** Access time of what the command uses, unix ms: the current time, or the start of the replay, in which `nowMs` is 0. */
+  get usedMs(): number {
+    return this.nowMs === 0 ? this.loadedMs : this.nowMs;
+  }
+
+  /** Deadlines up to this time have passed. None has for a command of the master, which may come late and be followed by PERSIST. */
+  get expiryMs(): number {
+    return this.obeysMaster ? 0 : this.nowMs;
+  }
+
+  /** The command has succeeded before: it comes from a journal, or from the master. */
+  get isRecord(): boolean {
+    return this.replaysRecords || this.obeysMaster;
+  }
+
+  /** For commands with `runsOnClientThread`: the client has connected to the port of a node (cluster-ports). */
+  get isAtNode(): boolean {
+    return this.session !== null && this.session.nodePort >= 0;
+  }
+
+  /** A random unsigned 32-bit integer. */
+  readonly random32 = (): number => this.random();
+
+  // ---- an operation and its commands
+
+  /** Starts an operation. The caller has filled `held`, `hashes` and `shardOfArg`, and has the latches. */
+  begin(args: Args, reply: ReplyWriter, db: number, nowMs: number, noTouch: boolean): void {
+    this.args = args;
+    this.reply = reply;
+    this.db = db;
+    this.nowMs = nowMs;
+    this.noTouch = noTouch;
+    this.dirty = 0;
+    this.hasExplicitEffects = false;
+    this.listening = this.listeners === null ? 0 : this.interest();
+    this.changes = this.keyChanges.isOn ? this.keyChanges : null;
+    this.refreshRules();
+  }
+
+  /** The next operation under the same latch: everything else that `begin` read is still valid. */
+  beginNext(args: Args): void {
+    this.args = args;
+    this.dirty = 0;
+    this.hasExplicitEffects = false;
+  }
+
+  /** The next command of the same operation. Staged records and changed keys stay. */
+  beginNextOfBatch(args: Args, db: number, noTouch: boolean): void {
+    this.args = args;
+    this.db = db;
+    this.noTouch = noTouch;
+    this.dirty = 0;
+    this.hasExplicitEffects = false;
+  }
+
+  /** After each command: stages the command itself as a record, if it changed something and named no effects. */
+  stageEffects(command: Command | null): void {
+    this.counters[COUNTER.changes] += this.dirty;
+    if (this.dirty > 0 && !this.hasExplicitEffects && command !== null) this.records.takeCommand(this, command);
+    if (this.rules !== null) this.records.endCommand(this);
+    // in the order of the changes: the command may have deleted or renamed the history itself
+    if (this.owesHistory) this.versions!.storeHistory();
+  }
+
+  /**
+   * Ends the operation, once, before the latches are released: publishes the staged records as one transaction, then notifies the
+   * listeners. True: something was journalled.
+   */
+  publish(): boolean {
+    const isRecorded = this.records.publish(this);
+    this.changes?.clear();
+    if (this.modified.count !== 0) {
+      this.listeners!.touched(this);
+      this.modified.clear();
+    }
+    return isRecorded;
+  }
+
+  /** Drops staged records and changed keys, because the operation has undone its changes. */
+  discardEffects(): void {
+    this.records.discard();
+    this.changes?.clear();
+    this.dirty = 0;
+    this.hasExplicitEffects = false;
+    this.modified.clear();
+  }
+
+  private readRules(process: Int32Array): void {
+    const version = Atomics.load(process, DURABILITY_VERSION);
+    const text = rulesTextOf(process, DURABILITY_RULES, version);
+    if (text === null) return;
+    this.rulesVersion = version;
+    this.rules = (version & ANY_RULES) !== 0 && !this.replaysRecords ? new DurabilityRules(text) : null;
+  }
+
+  private readMemoryRules(process: Int32Array): void {
+    const version = Atomics.load(process, MEMORY_VERSION);
+    const text = rulesTextOf(process, MEMORY_RULES, version);
+    if (text === null) return;
+    this.memoryVersion = version;
+    this.memoryRules = (version & ANY_RULES) !== 0 ? new MemoryRules(text) : null;
+    for (const ks of this.spaces) ks.accounts.follow(this.memoryRules);
+  }
+
+  /** Also for replies of commands that other threads ran: this thread may have run none since the rules changed. */
+  refreshRules(): void {
+    const { process } = this;
+    if (process === null) return;
+    if (process[DURABILITY_VERSION] !== this.rulesVersion) this.readRules(process);
+    if (process[MEMORY_VERSION] !== this.memoryVersion) this.readMemoryRules(process);
+  }
+
+  /** DEBUG: RESTORE accepts payloads with wrong checksums. */
+  get skipsChecksums(): boolean {
+    return this.process !== null && this.process[PROCESS.checksumsSkipped] !== 0;
+  }
+
+  /** The bits for `listening`. Read under the latches, because clients register under them (rule "watches live in the shard"). */
+  private interest(): number {
+    const { headerWords, held } = this;
+    let bits = this.process === null ? 0 : this.process[PROCESS.notify];
+    this.records.follow((bits & NOTIFY.stream) !== 0);
+    bits &= ~NOTIFY.stream;
+    for (let i = 0; i < this.heldCount; i++) bits |= headerWords[held[i]][SHARD.interest];
+    return bits;
+  }
+
+  /** For an operation that began without a latch and has one now: is all still true that `begin` read of the process? */
+  isCurrent(): boolean {
+    const process = this.process!;
+    return (
+      this.records.isStreaming === ((process[PROCESS.notify] & NOTIFY.stream) !== 0) &&
+      process[DURABILITY_VERSION] === this.rulesVersion &&
+      process[MEMORY_VERSION] === this.memoryVersion
+    );
+  }
+
+  /** Makes room for `count` arguments in `hashes` and `shardOfArg`. Their contents stay, because the command may be routed already. */
+  roomForArgs(count: number): void {
+    if (this.hashes.length >= count) return;
+    const size = 1 << (32 - Math.clz32(count - 1));
+    const { hashes, shardOfArg } = this;
+    this.hashes = new Int32Array(size);
+    this.hashes.set(hashes);
+    this.shardOfArg = new Int32Array(size);
+    this.shardOfArg.set(shardOfArg);
+  }
+
+  /** The shard of the key bytes[start, end). */
+  shardOfKey(bytes: Buffer, start: number, end: number): number {
+    return this.shardOfSlot[slotOf(bytes, start, end)];
+  }
+
+  /** Raft has divided the shards. */
+  get hasRegions(): boolean {
+    return this.raft !== null && this.raft.count > 1;
+  }
+
+  /** May the running command use this shard? Not if it belongs to another region. */
+  mayUse(shard: number): boolean {
+    return !this.hasRegions || this.admitted[this.raft!.regionOfShard[shard]] !== 0;
+  }
+
+  /** May this node change a latched shard by its own decision? With Raft only the leader may. */
+  leads(shard: number): boolean {
+    return this.raft === null || this.raft.leads(shard);
+  }
+
+  holds(shard: number): boolean {
+    for (let i = 0; i < this.heldCount; i++) if (this.held[i] === shard) return true;
+    return false;
+  }
+
+  // ---- finding keys
+
+  /** Keyspace of key argument `arg` in database `db`, which the handler uses or changes next. */
+  space(arg: number, db: number = this.db): Keyspace {
+    this.ks = this.spaces[this.shardOfArg[arg]];
+    if (this.memoryRules !== null && this.writes) this.charge(db, arg);
+    return this.ks;
+  }
+
+  /** What the handler allocates and frees from now on belongs to key argument `arg` (memory rules). */
+  private charge(db: number, arg: number): void {
+    this.ks.accounts.charge(db, this.args.buf, this.args.starts[arg], this.args.ends[arg]);
+  }
+
+  spaceOf(shard: number): Keyspace {
+    return this.spaces[shard];
+  }
+
+  hashOf(arg: number): number {
+    return this.hashes[arg];
+  }
+
+  /** Reserves memory in the shard of the last lookup, before the first change (rule "nothing fails under a latch"). False: it is full. */
+  reserve(bytes: number): boolean {
+    return this.ks.reserve(bytes);
+  }
+
+  /** The entry of key argument `arg`, 0: none. Removes it if it has expired, counts a hit or miss, and updates the access time. */
+  findRead(arg: number): number {
+    const h = this.findWriteIn(this.db, arg);
+    if (h === 0) {
+      this.counters[MISSES]++;
+      if (this.listening !== 0) this.listeners!.missed(this, this.ks, arg);
+      return 0;
+    }
+    this.counters[HITS]++;
+    if (!this.noTouch) this.ks.touch(h);
+    return h;
+  }
+
+  /** As findRead, but does not update the access time. */
+  findPeek(arg: number): number {
+    const h = this.findWriteIn(this.db, arg);
+    this.counters[h === 0 ? COUNTER.keyspaceMisses : COUNTER.keyspaceHits]++;
+    if (h === 0 && this.listening !== 0) this.listeners!.missed(this, this.ks, arg);
+    return h;
+  }
+
+  /** As findRead, for commands that write: counts no hit or miss. */
+  findWrite(arg: number): number {
+    const h = this.findWriteIn(this.db, arg);
+    if (h !== 0 && !this.noTouch) this.ks.touchWritten(h);
+    return h;
+  }
+
+  findWriteIn(db: number, arg: number): number {
+    if (this.past !== null) return this.findInPast(this.past, db, arg);
+    const ks = (this.ks = this.spaces[this.shardOfArg[arg]]);
+    const args = this.args;
+    if (this.memoryRules !== null && this.writes) this.charge(db, arg);
+    const h = ks.find(db, this.hashes[arg], args.buf, args.starts[arg], args.ends[arg]);
+    if (h === 0 || !this.isExpired(ks, h)) return h;
+    removeExpiredKey(this, ks, db, h);
+    return 0;
+  }
+
+  private findInPast(past: Past, db: number, arg: number): number {
+    const { buf, starts, ends } = this.args;
+    return past.find(this, this.shardOfArg[arg], db, this.hashes[arg], buf.subarray(starts[arg], ends[arg]));
+  }
+
+  isExpired(ks: Keyspace, h: number): boolean {
+    const deadline = ks.deadlineOf(h);
+    return deadline >= 0 && deadline <= this.nowMs && !this.obeysMaster;
+  }
+
+  /** See hidden-slots.ts. */
+  isHidden(ks: Keyspace, h: number): boolean {
+    return this.slots?.table.hidden.hasEntry(ks, h) === true;
+  }
+
+  // ---- reporting changes
+
+  /** Empties a database of a held shard; its memory is freed later, in steps. Returns the number of keys it had. */
+  flush(ks: Keyspace, db: number): number {
+    if (this.listening !== 0) this.listeners!.flushing(this, ks, db);
+    return ks.flush(db);
+  }
+
+  /**
+   * Every handler calls this once for each key that it has changed: without it, nothing is journalled and no client is notified. `arg`: the
+   * key's argument. `changes`: what it adds to rdb_changes_since_last_save. `db`: the key's database, if it is not that of the command.
+   */
+  signalModified(arg: number, event: KeyEvent, changes = 1, db: number = this.db): void {
+    this.dirty += changes;
+    if (this.listening === 0) return;
+    const { args } = this;
+    this.signalKeyEvent(this.spaces[this.shardOfArg[arg]], db, args.buf, args.starts[arg], args.ends[arg], event);
+  }
+
+  /** For keys that are not arguments, or whose change is already counted. The shard must be held. `buf` may be a buffer of the keyspace. */
+  signalKeyEvent(ks: Keyspace, db: number, buf: Buffer, start: number, end: number, event: KeyEvent | null): void {
+    if (this.listening !== 0) this.modified.add(ks, db, buf, start, end, event);
+  }
+
+  /** Switches events for new keys on or off (letter n of notify-keyspace-events). */
+  signalNewKeys(on: boolean): void {
+    reportNewKeys(this, on);
+  }
+
+  /** Call it before SWAPDB swaps two databases of a held shard. */
+  signalSwap(ks: Keyspace, a: number, b: number): void {
+    if (this.listening !== 0) this.listeners!.swapping(this, ks, a, b);
+  }
+
+  // ---- effects: records that replace the command
+
+  /** Are changes of key argument `arg` recorded? If not, the handler can save the work of building an effect. */
+  isRecorded(arg: number): boolean {
+    return this.records.isWanted(this.shardOfArg[arg]);
+  }
+
+  /**
+   * Starts an effect of `argc` arguments on key argument `arg`; the handler writes exactly that many. It is recorded instead of the
+   * command.
+   */
+  effect(arg: number, argc: number): RecordWriter {
+    return this.effectIn(this.spaces[this.shardOfArg[arg]], this.db, argc);
+  }
+
+  /** The same for any key in a database of a held shard. */
+  effectIn(ks: Keyspace, db: number, argc: number): RecordWriter {
+    this.hasExplicitEffects = true;
+    return this.records.start(this, ks, db, argc);
+  }
+
+  /** Starts one effect that concerns every shard, such as FLUSHALL. All shards must be held. */
+  effectInAll(db: number, argc: number): RecordWriter {
+    this.hasExplicitEffects = true;
+    return this.records.startForAll(this, db, argc);
+  }
+
+  /** Starts a record on entry `h` that is not the effect of a command: expiry, eviction. */
+  recordOnEntry(ks: Keyspace, db: number, h: number, argc: number): RecordWriter {
+    this.changes?.addKey(ks.shard, ks.hashOf(h));
+    this.versions?.noteEntry(ks, db, h);
+    return this.records.start(this, ks, db, argc);
+  }
+
+  /** The effect `DEL key`. */
+  effectDelete(arg: number): void {
+    const effect = this.effect(arg, 2);
+    effect.argText('DEL');
+    effect.arg(this.args.buf, this.args.starts[arg], this.args.ends[arg]);
+  }
+
+  /**
+   * Records the current value of key argument `arg`: for commands that read keys of other shards, such as SUNIONSTORE (rule "closed
+   * records").
+   */
+  effectValue(arg: number, db: number = this.db): void {
+    this.hasExplicitEffects = true;
+    const { buf, starts, ends } = this.args;
+    const ks = this.spaces[this.shardOfArg[arg]];
+    recordValue(this.records, this, ks, db, this.hashes[arg], buf, starts[arg], ends[arg]);
+  }
+}

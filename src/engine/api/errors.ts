@@ -1,0 +1,50 @@
+/** Error replies that several families use, with the texts of Redis 7.2. The first word is the error code. */
+import { type Args, ArgumentTooLongError } from '../../resp/args.ts';
+import { RUNS } from '../scripting/script-store.ts';
+
+export const ERR = {
+  CROSS_REGION: "CROSSSLOT Keys in request don't belong to the same region",
+  WRONGTYPE: 'WRONGTYPE Operation against a key holding the wrong kind of value',
+  NO_CLUSTER: 'ERR This instance has cluster support disabled',
+  NO_SHUTDOWN: 'ERR No shutdown in progress.',
+  SYNTAX: 'ERR syntax error',
+  NOT_INTEGER: 'ERR value is not an integer or out of range',
+  NOT_FLOAT: 'ERR value is not a valid float',
+  OUT_OF_RANGE: 'ERR value is out of range',
+  NO_SUCH_KEY: 'ERR no such key',
+  DB_INDEX: 'ERR DB index is out of range',
+  /** The data uses more memory than `maxmemory`. */
+  OVER_MAXMEMORY: "OOM command not allowed when used memory > 'maxmemory'.",
+  /** The memory of this shard is full, although `maxmemory` may allow more. */
+  OOM: 'OOM not enough memory is left in the shard of this key',
+  /** All records of an operation must fit into the memory of the journal, because they are published together. */
+  JOURNAL_FULL:
+    'ERR the journal cannot take all that this command, transaction or script changes (some 3 GB in a shard)',
+  STRING_TOO_LONG: 'ERR string exceeds maximum allowed size (proto-max-bulk-len)',
+  OFFSET_RANGE: 'ERR offset is out of range',
+  OVERFLOW: 'ERR increment or decrement would overflow',
+  NOT_POSITIVE: 'ERR value is out of range, must be positive',
+} as const;
+
+/** `commandName` in lower case. */
+export function invalidExpireTime(commandName: string): string {
+  return `ERR invalid expire time in '${commandName}' command`;
+}
+
+/** The error reply for an exception in the command `name`, which has changed no data. */
+export function exceptionError(name: string, error: unknown): string {
+  if (error instanceof ArgumentTooLongError) return `ERR ${error.message}`;
+  return `ERR internal error in ${name}: ${error instanceof Error ? error.message : String(error)}`;
+}
+
+/** The arity of the subcommand allows these arguments, but its handler does not. */
+export function wrongFormError(args: Args, container: string): string {
+  const name = args.textPrefix(1, 128).replace(/[\r\n]/g, ' ');
+  return `ERR unknown subcommand or wrong number of arguments for '${name}'. Try ${container} HELP.`;
+}
+
+/** For other clients while a slow script runs. `kind`: a value of RUNS. */
+export function busyError(kind: number): string {
+  const verb = kind === RUNS.function ? 'FUNCTION' : 'SCRIPT';
+  return `BUSY Redis is busy running a script. You can only call ${verb} KILL or SHUTDOWN NOSAVE.`;
+}

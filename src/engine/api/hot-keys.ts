@@ -1,0 +1,213 @@
+/**
+ * HOTKEYS: which keys take most time or traffic. While it is off, nothing happens; while it is on, connections report each command here
+ * (`begin`, `end`), as they otherwise do for large messages only. From `SAMPLE 256` on they report nothing: the commands that are timed
+ * anyway are enough (src/engine/dispatch/load-samples.ts), and the totals are estimates.
+ *
+ * Invariant: after a change of `control`, the epoch of the settings changes, so that all workers call refresh().
+ */
+
+import type { HalfSipHash } from '../../../native-free-shm/half-siphash.ts';
+import type { SettingsStore } from '../../config/settings-store.ts';
+import { quickRandom32 } from '../../env/random.ts';
+import type { Args } from '../../resp/args.ts';
+import { integerBytes } from '../../resp/numbers.ts';
+import { type HotKey, HotKeyTable, METRIC } from '../stats/hot-key-table.ts';
+import { CONTROL, type HotKeysMemory, TOTALS } from '../stats/hot-keys-memory.ts';
+import type { Command } from './command.ts';
+import { keyPositions } from './command-keys.ts';
+
+/** States. */
+const NONE = 0;
+const TRACKING = 1;
+const STOPPED = 2;
+
+const SAMPLED = 2;
+
+/** Of this many calls of a quick command, one is timed (src/engine/dispatch/command-timing.ts). */
+export const SAMPLE_EVERY = 256;
+
+/** The size of a command in RESP. */
+export function requestBytes({ count, starts, ends }: Args): number {
+  let bytes = integerBytes(count) + 3;
+  for (let i = 0; i < count; i++) bytes += ends[i] - starts[i] + integerBytes(ends[i] - starts[i]) + 5;
+  return bytes;
+}
+
+export interface HotKeysOptions {
+  byTime: boolean;
+  byTraffic: boolean;
+  /** Keys to show. */
+  count: number;
+  /** Of this number of commands, one is tracked. */
+  ratio: number;
+  /** Infinity: until HOTKEYS STOP. */
+  durationMs: number;
+}
+
+export interface HotKeysReport extends Pick<HotKeysOptions, 'byTime' | 'byTraffic' | 'ratio'> {
+  isTracking: boolean;
+  /** Monotonic ms. */
+  beganMs: number;
+  durationMs: number;
+  /** Microseconds of CPU time of the process. */
+  user: number;
+  system: number;
+  /** Of all commands with keys. */
+  micros: number;
+  netBytes: number;
+  sampledNetBytes: number;
+  dearest: HotKey[];
+  busiest: HotKey[];
+}
+
+export class HotKeys {
+  /** Do connections of this thread report their commands? */
+  isActive = false;
+  /** Does it get the timed commands instead? */
+  takesSamples = false;
+  private readonly control: Float64Array;
+  private readonly totals: Float64Array;
+  private readonly own: number;
+  private readonly table: HotKeyTable;
+  private readonly settings: SettingsStore;
+  private readonly hasher: HalfSipHash;
+  private readonly nowMs: () => number;
+  private positions = new Int32Array(64);
+  private requestBytes = 0;
+  private beganAt = 0;
+
+  constructor(
+    memory: HotKeysMemory,
+    worker: number,
+    settings: SettingsStore,
+    hasher: HalfSipHash,
+    nowMs: () => number,
+  ) {
+    this.control = new Float64Array(memory.control);
+    this.totals = new Float64Array(memory.totals);
+    this.own = worker * TOTALS;
+    this.table = new HotKeyTable(memory.table);
+    this.settings = settings;
+    this.hasher = hasher;
+    this.nowMs = nowMs;
+  }
+
+  /** Runs after each change of the settings. */
+  refresh(): void {
+    const isTracking = this.control[CONTROL.state] === TRACKING;
+    this.takesSamples = isTracking && this.control[CONTROL.ratio] >= SAMPLE_EVERY;
+    this.isActive = isTracking && !this.takesSamples;
+  }
+
+  get isTracking(): boolean {
+    this.stopInTime();
+    return this.control[CONTROL.state] === TRACKING;
+  }
+
+  start(options: HotKeysOptions): void {
+    const { control } = this;
+    const cpu = process.cpuUsage();
+    this.table.clear();
+    this.totals.fill(0);
+    control[CONTROL.byTime] = Number(options.byTime);
+    control[CONTROL.byTraffic] = Number(options.byTraffic);
+    control[CONTROL.count] = options.count;
+    control[CONTROL.ratio] = options.ratio;
+    control[CONTROL.beganMs] = this.nowMs();
+    control[CONTROL.endsMs] = this.nowMs() + options.durationMs;
+    control[CONTROL.user] = cpu.user;
+    control[CONTROL.system] = cpu.system;
+    this.enter(TRACKING);
+  }
+
+  /** Call only while it is tracking. */
+  stop(): void {
+    const { control } = this;
+    const cpu = this.cpuTime();
+    control[CONTROL.user] = cpu.user;
+    control[CONTROL.system] = cpu.system;
+    control[CONTROL.endsMs] = Math.min(control[CONTROL.endsMs], this.nowMs());
+    this.enter(STOPPED);
+  }
+
+  forget(): void {
+    this.enter(NONE);
+  }
+
+  /** Null: nothing has been tracked. */
+  report(): HotKeysReport | null {
+    const { control, table } = this;
+    const { isTracking } = this;
+    if (control[CONTROL.state] === NONE) return null;
+    const [byTime, byTraffic] = [control[CONTROL.byTime] === 1, control[CONTROL.byTraffic] === 1];
+    const count = control[CONTROL.count];
+    return {
+      ...{ isTracking, byTime, byTraffic, ratio: control[CONTROL.ratio], beganMs: control[CONTROL.beganMs] },
+      durationMs: (isTracking ? this.nowMs() : control[CONTROL.endsMs]) - control[CONTROL.beganMs],
+      ...(isTracking ? this.cpuTime() : { user: control[CONTROL.user], system: control[CONTROL.system] }),
+      micros: this.total(METRIC.micros),
+      netBytes: this.total(METRIC.netBytes),
+      sampledNetBytes: this.total(SAMPLED + METRIC.netBytes),
+      dearest: byTime ? table.top(count, METRIC.micros) : [],
+      busiest: byTraffic ? table.top(count, METRIC.netBytes) : [],
+    };
+  }
+
+  /** A command begins. `bytes`: the size of its request. */
+  begin(requestBytes: number): void {
+    this.requestBytes = requestBytes;
+    this.beganAt = performance.now();
+  }
+
+  /** As `begin`, for a command whose request is no longer at hand. */
+  beginWaited(args: Args): void {
+    this.begin(requestBytes(args));
+  }
+
+  /** The command that began last has ended. */
+  end(command: Command | null, args: Args, replyBytes: number): void {
+    if (command !== null)
+      this.add(command, args, (performance.now() - this.beganAt) * 1000, this.requestBytes + replyBytes, 1);
+  }
+
+  /** Counts a command that represents `calls` calls. */
+  add(command: Command, args: Args, micros: number, netBytes: number, calls: number): void {
+    if (!this.isTracking) return;
+    const { totals, own } = this;
+    if (this.positions.length < args.count) this.positions = new Int32Array(args.count * 2);
+    const keys = keyPositions(command, args, this.positions);
+    if (keys <= 0) return;
+    totals[own + METRIC.micros] += micros * calls;
+    totals[own + METRIC.netBytes] += netBytes * calls;
+    const ratio = this.control[CONTROL.ratio];
+    if (ratio > calls && quickRandom32() % ratio >= calls) return;
+    totals[own + SAMPLED + METRIC.netBytes] += netBytes;
+    for (let i = 0; i < keys; i++) {
+      const start = args.starts[this.positions[i]];
+      const end = args.ends[this.positions[i]];
+      this.table.add(this.hasher.hash(args.buf, start, end), args.buf, start, end, micros / keys, netBytes / keys);
+    }
+  }
+
+  private stopInTime(): void {
+    const { control } = this;
+    if (control[CONTROL.state] === TRACKING && this.nowMs() >= control[CONTROL.endsMs]) this.stop();
+  }
+
+  private enter(state: number): void {
+    this.control[CONTROL.state] = state;
+    this.settings.touch();
+  }
+
+  private total(index: number): number {
+    let sum = 0;
+    for (let i = index; i < this.totals.length; i += TOTALS) sum += this.totals[i];
+    return sum;
+  }
+
+  /** Since the begin. */
+  private cpuTime(): { user: number; system: number } {
+    const cpu = process.cpuUsage();
+    return { user: cpu.user - this.control[CONTROL.user], system: cpu.system - this.control[CONTROL.system] };
+  }
+}

@@ -1,0 +1,61 @@
+/** Integer arguments with Redis's checks. On errors these functions write the error reply and return NaN. */
+import type { Args } from '../../resp/args.ts';
+import { parseInt64, parseLong } from '../../resp/numbers.ts';
+import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import type { CommandContext } from './command-context.ts';
+import { ERR } from './errors.ts';
+
+const INT32_MIN = -2147483648;
+const INT32_MAX = 2147483647;
+
+/** A 32-bit integer. Without `errorText`, the error tells whether the form or the range is wrong. */
+export function int32Argument(args: Args, index: number, reply: ReplyWriter, errorText: string | null = null): number {
+  return rangeArgument(args, index, INT32_MIN, INT32_MAX, reply, errorText);
+}
+
+/** An integer from `min` to `max`, both within ±2^53. */
+export function rangeArgument(
+  args: Args,
+  index: number,
+  min: number,
+  max: number,
+  reply: ReplyWriter,
+  errorText: string | null = null,
+): number {
+  const value = parseLong(args.buf, args.starts[index], args.ends[index]);
+  if (value >= min && value <= max) return value;
+  if (errorText !== null) reply.error(errorText);
+  else if (!Number.isNaN(value)) reply.error(`ERR value is out of range, value must between ${min} and ${max}`);
+  else reply.error(ERR.NOT_INTEGER);
+  return Number.NaN;
+}
+
+/** A 64-bit integer. Beyond ±2^53 it is rounded, which does not matter for indexes: they are out of range anyway. */
+export function longArgument(
+  args: Args,
+  index: number,
+  reply: ReplyWriter,
+  errorText: string = ERR.NOT_INTEGER,
+): number {
+  const value = parseLong(args.buf, args.starts[index], args.ends[index]);
+  if (Number.isNaN(value)) reply.error(errorText);
+  return value;
+}
+
+/** The index of a database. */
+export function databaseArgument(args: Args, index: number, databases: number, reply: ReplyWriter): number {
+  const db = int32Argument(args, index, reply);
+  if (Number.isNaN(db)) return db;
+  if (db >= 0 && db < databases) return db;
+  reply.error(ERR.DB_INDEX);
+  return Number.NaN;
+}
+
+/**
+ * Is the argument the expiry time of a record, and too large for 64 bits? Earlier versions rounded times near 2^63 up when they recorded
+ * SET and RESTORE. Their files must still load, so the caller takes MAX_EXPIRY_MS for it.
+ */
+export function isRoundedExpiry(ctx: CommandContext, args: Args, index: number): boolean {
+  if (!ctx.isRecord || args.length(index) !== 19) return false;
+  return /^9\d+$/.test(args.text(index)) && parseInt64(args.buf, args.starts[index], args.ends[index]) === null;
+}

@@ -1,0 +1,167 @@
+/**
+ * Copies strings over 64 KiB without holding latches (rule "nothing fails under a latch"). Each CommandContext has one object, for its
+ * running command.
+ *
+ *               with latches                                without latches
+ *   reading     `reply` pins the block                      `finish` copies the bytes into the reply and unpins it
+ *   writing     `prepare` allocates a private block         `fill` copies the argument into it
+ *               the handler makes it the value of a key     `finish` frees blocks that the handler has not used
+ *               (`privateOf`, `linked`)
+ *
+ * Invariant 1: a pinned block does not change until `finish`, even if its key is changed or deleted.
+ * Invariant 2: between commands `active` is false. If a command has to wait, its private blocks wait with it (`leave`, `use`).
+ */
+import type { Arena } from '../../../native-free-shm/arena.ts';
+import type { Args } from '../../resp/args.ts';
+import { bulkBytes, type ReplyWriter } from '../../resp/reply-writer.ts';
+import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
+
+/** Private blocks of one command, and the argument in each. Handle 0: it has become a value of a key. */
+export interface PrivateBlocks {
+  readonly arenas: Arena[];
+  readonly args: number[];
+  readonly handles: number[];
+  bytes: number;
+}
+
+export class LargeValues {
+  /** The running command has pinned or private blocks. */
+  active = false;
+  private privates: PrivateBlocks | null = null;
+  private outCount = 0;
+  /** The total size of the values that the reply waits for. */
+  pinnedBytes = 0;
+  private readonly outArenas: Arena[] = [];
+  private readonly outHandles: number[] = [];
+  private readonly outSources: Buffer[] = [];
+  private readonly outStarts: number[] = [];
+  private readonly outEnds: number[] = [];
+  private readonly outPlaces: number[] = [];
+
+  /** Total size of the arguments in private blocks. */
+  get privateBytes(): number {
+    return this.privates === null ? 0 : this.privates.bytes;
+  }
+
+  // ---- reading
+
+  /**
+   * Adds bytes [start, end) of `ks.vBuf`, from the LARGE value of entry `h`, to the reply as a bulk string. The bytes are inserted after
+   * the latches are released. Until then nothing may be inserted before the present end of the reply.
+   */
+  reply(ks: Keyspace, h: number, start: number, end: number, reply: ReplyWriter): void {
+    this.replyBlock(ks.arena, ks.largeBlock(h), ks.vBuf, start, end, reply);
+  }
+
+  /** The same for source[start, end) in the long block `handle`. */
+  replyBlock(arena: Arena, handle: number, source: Buffer, start: number, end: number, reply: ReplyWriter): void {
+    const bytes = this.pinnedBytes + end - start;
+    if (reply.isCut || reply.pos + bytes > reply.most) return reply.cut(bytes);
+    this.pinnedBytes = bytes;
+    arena.pin(handle);
+    const i = this.outCount++;
+    this.outArenas[i] = arena;
+    this.outHandles[i] = handle;
+    this.outSources[i] = source;
+    this.outStarts[i] = start;
+    this.outEnds[i] = end;
+    this.outPlaces[i] = reply.pos;
+    this.active = true;
+  }
+
+  /** Number of values that the reply waits for. */
+  get pinned(): number {
+    return this.outCount;
+  }
+
+  /** By how many bytes the end of the reply will move when the values are inserted. */
+  get insertedBytes(): number {
+    let bytes = 0;
+    for (let i = 0; i < this.outCount; i++) bytes += bulkBytes(this.outEnds[i] - this.outStarts[i]);
+    return bytes;
+  }
+
+  /** Unpins all but the first `kept` values, because an error replaces the rest of the reply. */
+  dropReplies(kept = 0): void {
+    for (let i = kept; i < this.outCount; i++) {
+      this.outArenas[i].unpin(this.outHandles[i]);
+      this.pinnedBytes -= this.outEnds[i] - this.outStarts[i];
+    }
+    this.outCount = kept;
+    this.active = kept !== 0 || this.privates !== null;
+  }
+
+  // ---- writing
+
+  /** Under the latch of the shard: allocates a private block for argument `arg`. False: the shard is full. */
+  prepare(arena: Arena, args: Args, arg: number): boolean {
+    const bytes = args.length(arg);
+    const handle = arena.allocatePrivate(bytes);
+    if (handle === 0) return false;
+    this.privates ??= { arenas: [], args: [], handles: [], bytes: 0 };
+    this.privates.handles.push(handle);
+    this.privates.arenas.push(arena);
+    this.privates.args.push(arg);
+    this.privates.bytes += bytes;
+    this.active = true;
+    return true;
+  }
+
+  /** Without latches: copies the arguments into their private blocks. */
+  fill(args: Args): void {
+    if (this.privates === null) return;
+    const { arenas, handles, args: indices } = this.privates;
+    for (let i = 0; i < handles.length; i++) {
+      const arg = indices[i];
+      args.buf.copy(arenas[i].bytesOf(handles[i], args.length(arg)), 0, args.starts[arg], args.ends[arg]);
+    }
+  }
+
+  /** The private block with the bytes of argument `arg`, or 0. */
+  privateOf(arg: number): number {
+    if (this.privates === null) return 0;
+    const i = this.privates.args.indexOf(arg);
+    return i < 0 ? 0 : this.privates.handles[i];
+  }
+
+  /** The private block of argument `arg` is now the value of a key. */
+  linked(arg: number): void {
+    this.privates!.handles[this.privates!.args.indexOf(arg)] = 0;
+  }
+
+  /** The command has to wait: its private blocks are kept with it. */
+  leave(): PrivateBlocks | null {
+    const { privates } = this;
+    this.privates = null;
+    this.active = false;
+    return privates;
+  }
+
+  /** The command runs at last, with the private blocks that `leave` returned. */
+  use(privates: PrivateBlocks | null): void {
+    this.privates = privates;
+    this.active = privates !== null;
+  }
+
+  /** Frees unused private blocks. Needs no latch: a block that no key uses is free once it is unpinned. */
+  dropPrivates(): void {
+    if (this.privates === null) return;
+    const { arenas, handles } = this.privates;
+    for (let i = 0; i < handles.length; i++) if (handles[i] !== 0) arenas[i].unpin(handles[i]);
+    this.privates = null;
+    this.active = this.outCount !== 0;
+  }
+
+  /**
+   * After the latches are released: completes the reply and unpins its blocks. The first `kept` values belong to another reply, and stay.
+   * Throws if there is no memory for the reply.
+   */
+  finish(reply: ReplyWriter, kept = 0): void {
+    this.dropPrivates();
+    try {
+      reply.insertBulks(this.outCount, this.outPlaces, this.outSources, this.outStarts, this.outEnds, kept);
+    } finally {
+      this.dropReplies(kept);
+    }
+  }
+}

@@ -1,0 +1,63 @@
+/**
+ * SSCAN, HSCAN and ZSCAN. As in Redis, a compact value is returned whole and COUNT is ignored. Other values are scanned by hash bucket
+ * (HashTable.scan).
+ */
+
+import type { Args } from '../../resp/args.ts';
+import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import type { GlobPattern } from '../../storage/keyspace/glob-pattern.ts';
+import type { CommandContext } from './command-context.ts';
+import { type NamesOnlyWord, ScanRequest } from './scan-request.ts';
+import { typedRead } from './typed-entry.ts';
+
+/** Most buckets that a call visits for each requested member: it also limits calls on sparse tables. */
+const BUCKETS_PER_MEMBER = 10;
+
+/** Access to the members of one type. A place identifies a member until the command ends. */
+export interface MemberWalk {
+  readonly type: number;
+  /** The option that leaves out what belongs to the members; absent: nothing does. */
+  readonly namesOnlyWord?: NamesOnlyWord;
+  /** Opens the value of `ctx.entry`. True: it is compact. */
+  open(ctx: CommandContext): boolean;
+  /** Writes all members that match. Returns the number of elements written. */
+  replyAll(pattern: GlobPattern, reply: ReplyWriter, namesOnly: boolean): number;
+  /** Visits the members in the bucket of the cursor. Returns the next cursor, 0 at the end. */
+  scan(cursor: number, visit: (place: number) => void): number;
+  /** Writes one member, if it matches. Returns the number of elements written. */
+  replyAt(place: number, pattern: GlobPattern, reply: ReplyWriter, namesOnly: boolean): number;
+}
+
+const request = new ScanRequest(2);
+/** Places of the members that the running call found. */
+const places: number[] = [];
+const collect = (place: number): void => {
+  places.push(place);
+};
+
+export function scanMembers(walk: MemberWalk, ctx: CommandContext, args: Args, reply: ReplyWriter): void {
+  const cursorError = request.parseCursor(args);
+  if (cursorError !== null) return reply.error(cursorError);
+  if (!typedRead(ctx, 1, walk.type, reply)) return;
+  const isThere = ctx.entry !== 0;
+  const error = isThere ? request.parseOptions(args, walk.namesOnlyWord) : null;
+  if (error !== null) return reply.error(error);
+  places.length = 0;
+  const isWhole = isThere && walk.open(ctx);
+  const next = isWhole || !isThere ? 0 : collectSome(walk);
+  reply.array(2);
+  reply.bulkText(String(next));
+  const mark = reply.mark();
+  const { pattern, namesOnly } = request;
+  let replies = isWhole ? walk.replyAll(pattern, reply, namesOnly) : 0;
+  for (const place of places) replies += walk.replyAt(place, pattern, reply, namesOnly);
+  reply.arrayBefore(mark, replies);
+}
+
+function collectSome(walk: MemberWalk): number {
+  let cursor = request.cursor % 2 ** 32;
+  let buckets = request.count * BUCKETS_PER_MEMBER;
+  do cursor = walk.scan(cursor, collect);
+  while (cursor !== 0 && --buckets > 0 && places.length < request.count);
+  return cursor;
+}

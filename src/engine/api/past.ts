@@ -1,0 +1,38 @@
+/** The data of an earlier moment, which a connection reads after CLIENT SNAPSHOT (src/engine/dispatch/modes). */
+import type { TableWalk } from '../../../native-free-shm/table-walk.ts';
+import type { ViewedEntry } from '../../storage/keyspace/viewed-entry.ts';
+import type { CommandContext } from './command-context.ts';
+import type { Session } from './session.ts';
+
+/** The past cannot be read. The message is the error reply. */
+export class PastError extends Error {}
+
+/** The table of a database in a shard, as it was. `keys.entry` opens the entries that `walk` returns. */
+export interface PastTable {
+  readonly walk: TableWalk;
+  readonly keys: ViewedEntry;
+}
+
+/** The methods need the latch of the shard, and may throw PastError. */
+export interface Past {
+  /** Unix ms. */
+  readonly atMs: number;
+  /** The entry that a key had, or 0. Sets `ctx.ks` to the keyspace of the entry: the shard's, or a private one with a copy. */
+  find(ctx: CommandContext, shard: number, db: number, hash: number, key: Buffer): number;
+  table(shard: number, db: number): PastTable;
+  /** May the key differ now from what `find` returns? */
+  hasChanged(ctx: CommandContext, shard: number, db: number, hash: number, key: Buffer): boolean;
+  /** Needs no latch. */
+  close(): void;
+}
+
+/** The pasts of one thread's clients. They are opened under all latches. */
+export interface PastOpener {
+  /** Open snapshots of all threads, and the old bytes that they keep. */
+  readonly count: number;
+  readonly keptBytes: number;
+  sweep(): void;
+  /** Null: there is no memory. */
+  snapshot(ctx: CommandContext, session: Session): Past | null;
+  history(ctx: CommandContext, session: Session, atMs: number): Past;
+}

@@ -1,0 +1,154 @@
+/** May a user run a command with these arguments? */
+
+import { type Args, MAX_TEXT_BYTES } from '../../resp/args.ts';
+import { CommandCatalog } from '../acl/command-catalog.ts';
+import { KEY_USE, type Selector } from '../acl/selector.ts';
+import type { User } from '../acl/user.ts';
+import { TOPIC } from '../pubsub/subscription-registry.ts';
+import { CATEGORIES, type Command, type CommandTable, keyUseOf } from './command.ts';
+import { INVALID_KEYS, keysWithSpecs, specPositions } from './command-keys.ts';
+import type { Session } from './session.ts';
+import { FLAG } from './spec.ts';
+
+/** What is not allowed. `unnamedKeys` are those that a command reads although its arguments do not name them, as SORT BY does. */
+export const DENIED = { command: 1, key: 2, channel: 3, unnamedKeys: 4 } as const;
+
+/** The result of `findDenial` if everything is allowed. Other results have one of DENIED, and the index of the argument that is not allowed. */
+export const ALLOWED = 0;
+const PER_REASON = 2 ** 32;
+
+export function deniedPart(denial: number): number {
+  return Math.floor(denial / PER_REASON);
+}
+
+export function deniedArgument(denial: number): number {
+  return denial % PER_REASON;
+}
+
+/** By the commands of a table, which copies of it share. */
+const catalogs = new WeakMap<CommandTable['byId'], CommandCatalog>();
+
+/** The names that ACL rules can use. */
+export function aclCatalog({ byId }: CommandTable): CommandCatalog {
+  let catalog = catalogs.get(byId);
+  if (catalog === undefined) {
+    const shown = byId.filter((command) => command.aclId === command.id);
+    catalogs.set(byId, (catalog = new CommandCatalog(shown, CATEGORIES)));
+  }
+  return catalog;
+}
+
+/** If several selectors refuse the command, the result is that of the one which allows most of it, as in Redis. */
+export function findDenial(user: User, command: Command, args: Args): number {
+  const { selectors } = user;
+  let closest = ALLOWED;
+  for (let i = 0; i < selectors.length; i++) {
+    const denial = selectorDenial(user, selectors[i], command, args);
+    if (denial === ALLOWED) return ALLOWED;
+    closest = Math.max(closest, denial);
+  }
+  return closest;
+}
+
+/** True if the user may run the command. Every path on which a command can run asks this function or `findDenial`. */
+export function mayRun(user: User, command: Command, args: Args): boolean {
+  return user.isUnrestricted || findDenial(user, command, args) === ALLOWED;
+}
+
+/** As `findDenial`, for ACL DRYRUN and redis.acl_check_cmd. As in Redis, they judge only the keys that the arguments name. */
+export function findDryRunDenial(user: User, command: Command, args: Args): number {
+  const denial = user.isUnrestricted ? ALLOWED : findDenial(user, command, args);
+  return deniedPart(denial) === DENIED.unnamedKeys ? ALLOWED : denial;
+}
+
+/** False: the user can only read. */
+export function mayWriteSomeKey({ user, server }: Session): boolean {
+  const hasWriteCommand = (selector: Selector): boolean =>
+    server.commands.byId.some(({ isWrite, id, aclId }) => isWrite && id === aclId && selector.allowsCommand(id));
+  return user.isUnrestricted || user.selectors.some((one) => one.writesSomeKeys && hasWriteCommand(one));
+}
+
+function selectorDenial(user: User, selector: Selector, command: Command, args: Args): number {
+  if (!allowsCommand(selector, command, args)) return DENIED.command * PER_REASON;
+  // a hidden subcommand (DEBUG OBJECT) has no keys of its own in Redis
+  if (!selector.allowsAllKeys && command.spec.keys.length > 0 && command.aclId === command.id) {
+    const key = deniedKey(user, selector, command, args);
+    if (key > 0) return DENIED.key * PER_REASON + key;
+  }
+  if ((command.spec.readsUnnamedKeys?.(args) ?? null) !== null && !selector.allowsEveryKey(KEY_USE.read))
+    return DENIED.unnamedKeys * PER_REASON;
+  if (selector.allowsAllChannels || command.spec.channels === undefined) return ALLOWED;
+  const channel = deniedChannel(selector, command, args);
+  return channel > 0 ? DENIED.channel * PER_REASON + channel : ALLOWED;
+}
+
+function allowsCommand(selector: Selector, command: Command, args: Args): boolean {
+  if (selector.allowsCommand(command.aclId)) return true;
+  // AUTH, HELLO, QUIT and RESET
+  if ((command.flagBits & FLAG.no_auth) !== 0) return true;
+  const hasOwnRights = command.parent !== null && command.aclId === command.id;
+  if (hasOwnRights || args.count < 2 || !selector.hasFirstArgs(command.aclId)) return false;
+  return args.length(1) <= MAX_TEXT_BYTES && selector.allowsFirstArg(command.aclId, args.text(1).toLowerCase());
+}
+
+/** Returns the index of the first key that is not allowed, or 0. */
+function deniedKey(user: User, selector: Selector, command: Command, args: Args): number {
+  const { spec, firstKey, onlyKeyUse } = command;
+  if (onlyKeyUse >= 0) return isKeyAllowed(user, selector, args, firstKey, onlyKeyUse) ? 0 : firstKey;
+  // the specs of MIGRATE also name arguments that are no keys
+  if (spec.findKeys !== undefined && spec.keys.some(({ flags }) => flags.includes('incomplete')))
+    return deniedUnspecified(user, selector, command, args);
+  const variable = spec.keyUse?.(args);
+  const positions = new Int32Array(args.count);
+  let denied = 0;
+  for (const own of spec.keys) {
+    // names of shard channels
+    if (own.flags.includes('not_key')) continue;
+    const use = keyUseOf(variable ?? own.flags);
+    const count = specPositions(own, args, positions, 0);
+    // the command will not run: it replies with the error
+    if (count === INVALID_KEYS) return 0;
+    for (let i = 0; i < count && denied === 0; i++)
+      if (!isKeyAllowed(user, selector, args, positions[i], use)) denied = positions[i];
+  }
+  return denied !== 0 || spec.findKeys === undefined ? denied : deniedUnspecified(user, selector, command, args);
+}
+
+/** Checks the keys that the specs do not find. */
+function deniedUnspecified(user: User, selector: Selector, command: Command, args: Args): number {
+  const keys = keysWithSpecs(command, args) ?? [];
+  return keys.find(({ at, spec }) => !isKeyAllowed(user, selector, args, at, keyUseOf(spec.flags)))?.at ?? 0;
+}
+
+function isKeyAllowed(user: User, selector: Selector, args: Args, at: number, use: number): boolean {
+  return user.derivedKeys.allows(selector, args.buf, args.starts[at], args.ends[at], use);
+}
+
+function deniedChannel(selector: Selector, { spec }: Command, args: Args): number {
+  const last = spec.channels === 'first' ? 1 : args.count - 1;
+  for (let at = 1; at <= last; at++) {
+    if (!selector.allowsChannel(args.buf, args.starts[at], args.ends[at], spec.channels === 'patterns')) return at;
+  }
+  return 0;
+}
+
+/** Why it is refused. `args`: names the key or channel, too, as ACL DRYRUN does. */
+export function denialText(user: User, command: Command, denial: number, args: Args | null): string {
+  const part = deniedPart(denial);
+  if (part === DENIED.command) return `User ${user.name} has no permissions to run the '${command.shownName}' command`;
+  const what = part === DENIED.key ? 'key' : 'channel';
+  if (args === null) return `No permissions to access a ${what}`;
+  return `User ${user.name} has no permissions to access the '${args.text(deniedArgument(denial))}' ${what}`;
+}
+
+/** May the client keep all its subscriptions? */
+export function mayKeepSubscriptions({ user, subscriptions }: Session): boolean {
+  if (user.isUnrestricted || subscriptions === null || subscriptions.total === 0) return true;
+  return subscriptions.byTopic.every((names, topic) =>
+    names.keys().every((name) => {
+      const bytes = Buffer.from(name, 'latin1');
+      const isPattern = topic === TOPIC.pattern;
+      return user.selectors.some((selector) => selector.allowsChannel(bytes, 0, bytes.length, isPattern));
+    }),
+  );
+}

@@ -1,0 +1,65 @@
+/**
+ * SRANDMEMBER, HRANDFIELD and ZRANDMEMBER with a count. A negative count allows repeated elements, so even a small key can produce a reply
+ * of any length. Redis writes it until the output limit of the client or the memory is reached. Here the shard's latch would be held
+ * meanwhile, so replies have a limit of their own. A count that exceeds it even with empty elements is refused at once.
+ */
+import type { Args } from '../../resp/args.ts';
+import { parseInt64 } from '../../resp/numbers.ts';
+import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import type { CommandContext } from './command-context.ts';
+import { ERR } from './errors.ts';
+import { longArgument } from './integer-arguments.ts';
+
+/** Redis refuses this count, because its absolute value is not a 64-bit integer. */
+const MIN_INT64 = -(2n ** 63n);
+/** Redis doubles the count if the client wants pairs. */
+const MOST_PAIRS = 2 ** 62;
+const COUNT_RANGE = `ERR value is out of range, value must between ${MIN_INT64 + 1n} and ${-MIN_INT64 - 1n}`;
+const MOST_BYTES = 128 * 1024 * 1024;
+/** `$0\r\n\r\n` */
+const LEAST_ELEMENT_BYTES = 6;
+const TOO_LONG = `ERR the reply would be longer than ${MOST_BYTES} bytes`;
+
+/** The count in argument 2, or NaN after an error reply. `pairs`: the option after it that asks for pairs (WITHVALUES, WITHSCORES). */
+export function drawnCount(args: Args, pairs: string, reply: ReplyWriter): number {
+  const count = longArgument(args, 2, reply);
+  if (Number.isNaN(count)) return count;
+  let problem: string | null = null;
+  if (count === -(2 ** 63) && parseInt64(args.buf, args.starts[2], args.ends[2]) === MIN_INT64) problem = COUNT_RANGE;
+  else if (args.count > 4 || (args.count === 4 && !args.equalsIgnoreCase(3, pairs))) problem = ERR.SYNTAX;
+  else if (args.count === 4 && Math.abs(count) > MOST_PAIRS) problem = ERR.OUT_OF_RANGE;
+  if (problem === null) return count;
+  reply.error(problem);
+  return Number.NaN;
+}
+
+/** A random whole number from 0 to n - 1. */
+export function randomBelow(ctx: CommandContext, n: number): number {
+  return Math.floor((ctx.random32() / 2 ** 32) * n);
+}
+
+/** Begins an array of elements or pairs. In RESP3 a pair is an array of its own. */
+export function openDrawn(count: number, arePairs: boolean, reply: ReplyWriter): void {
+  reply.array(arePairs && reply.resp === 2 ? count * 2 : count);
+}
+
+/** Writes `count` elements of an array that begins at `mark`. If the reply becomes too long, an error replaces it. */
+export function drawRepeatedly(reply: ReplyWriter, mark: number, count: number, draw: () => void): void {
+  if (count * LEAST_ELEMENT_BYTES > MOST_BYTES) return refuse(reply, mark);
+  const end = Math.min(reply.most, mark + MOST_BYTES);
+  for (let i = 0; i < count; i++) {
+    draw();
+    if (reply.pos > end) return stop(reply, mark);
+  }
+}
+
+function stop(reply: ReplyWriter, mark: number): void {
+  // beyond the output limit the connection is closed, so the reply does not matter
+  if (reply.pos > reply.most) return;
+  refuse(reply, mark);
+}
+
+function refuse(reply: ReplyWriter, mark: number): void {
+  reply.rewind(mark);
+  reply.error(TOO_LONG);
+}

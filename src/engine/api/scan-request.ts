@@ -1,0 +1,92 @@
+/** The arguments of SCAN, SSCAN, HSCAN and ZSCAN: a cursor, then MATCH and COUNT; TYPE of SCAN, NOVALUES of HSCAN, NOSCORES of ZSCAN. */
+
+import { type Args, MAX_TEXT_BYTES } from '../../resp/args.ts';
+import { digitsValue, parseInteger, parseLong } from '../../resp/numbers.ts';
+import { GlobPattern } from '../../storage/keyspace/glob-pattern.ts';
+import { ERR } from './errors.ts';
+
+const DEFAULT_COUNT = 10;
+const MAX_CURSOR = 0xffffffffffffffffn;
+const FORM = /^([+-]?)(\d+)$/;
+
+/** Words that leave out what belongs to the members, and the command of each. */
+const NAMES_ONLY = { novalues: 'HSCAN', noscores: 'ZSCAN' } as const;
+export type NamesOnlyWord = keyof typeof NAMES_ONLY;
+const NAMES_ONLY_WORDS = Object.keys(NAMES_ONLY) as NamesOnlyWord[];
+
+/** The arguments of the running call. One object serves all calls. */
+export class ScanRequest {
+  cursor = 0;
+  count = DEFAULT_COUNT;
+  readonly pattern = new GlobPattern();
+  /** Index of the argument with the pattern; 0: none. */
+  patternAt = 0;
+  /** Index of the argument with the type's name; 0: none. */
+  type = 0;
+  /** The reply leaves out values or scores. */
+  namesOnly = false;
+  private readonly cursorAt: number;
+
+  /** `cursorAt`: index of the cursor. 1: SCAN, which has no key before it and accepts TYPE. */
+  constructor(cursorAt: 1 | 2) {
+    this.cursorAt = cursorAt;
+  }
+
+  /**
+   * Reads the cursor as C reads an unsigned 64-bit number. Returns the error, or null. The options are read later: Redis first looks up the
+   * key.
+   */
+  parseCursor(args: Args): string | null {
+    const at = this.cursorAt;
+    const cursor = parseInteger(args.buf, args.starts[at], args.ends[at]);
+    // after a key, an empty string is 0, as in C
+    if (cursor >= 0 || (at === 2 && args.length(at) === 0)) {
+      this.cursor = cursor >= 0 ? cursor : 0;
+      return null;
+    }
+    const match = args.length(at) > MAX_TEXT_BYTES ? null : FORM.exec(args.text(at));
+    const value = match === null ? null : digitsValue(match[2]);
+    if (match === null || value === null || value > MAX_CURSOR) return 'ERR invalid cursor';
+    // cursors of members have 32 bits; a number would round a 64-bit value and lose the lowest bits
+    this.cursor = Number(BigInt.asUintN(at === 1 ? 64 : 32, match[1] === '-' ? -value : value));
+    return null;
+  }
+
+  /** Returns the error, or null. `allowed`: the word that the command has for `namesOnly`. */
+  parseOptions(args: Args, allowed: NamesOnlyWord | null = null): string | null {
+    this.count = DEFAULT_COUNT;
+    this.pattern.isAll = true;
+    this.type = 0;
+    this.patternAt = 0;
+    this.namesOnly = false;
+    for (let i = this.cursorAt + 1; i < args.count; i++) {
+      const word = NAMES_ONLY_WORDS.find((one) => args.equalsIgnoreCase(i, one));
+      if (word !== undefined) {
+        if (word !== allowed) return `ERR ${word.toUpperCase()} option can only be used in ${NAMES_ONLY[word]}`;
+        this.namesOnly = true;
+        continue;
+      }
+      const error = i + 1 < args.count ? this.parseValued(args, i) : ERR.SYNTAX;
+      if (error !== null) return error;
+      i++;
+    }
+    return null;
+  }
+
+  /** Reads option `i`, which has a value behind it. */
+  private parseValued(args: Args, i: number): string | null {
+    if (args.equalsIgnoreCase(i, 'count')) {
+      this.count = parseLong(args.buf, args.starts[i + 1], args.ends[i + 1]);
+      if (Number.isNaN(this.count)) return ERR.NOT_INTEGER;
+      if (this.count < 1) return ERR.SYNTAX;
+    } else if (args.equalsIgnoreCase(i, 'match')) {
+      this.patternAt = i + 1;
+      this.pattern.set(args.buf, args.starts[i + 1], args.ends[i + 1]);
+    } else if (this.cursorAt === 1 && args.equalsIgnoreCase(i, 'type')) {
+      this.type = i + 1;
+    } else {
+      return ERR.SYNTAX;
+    }
+    return null;
+  }
+}

@@ -1,0 +1,56 @@
+/**
+ * The logs of large requests and large replies (COMMANDLOG), as SLOWLOG is that of slow commands. The caller compares sizes with the limits
+ * first, for a whole batch if possible, so that commands of usual size cost nothing.
+ */
+import type { SettingsStore } from '../../config/settings-store.ts';
+import type { Args } from '../../resp/args.ts';
+import type { SlowLog, SlowLogClient } from '../stats/slow-log.ts';
+import type { Command } from './command.ts';
+import { isSecretArgument } from './secret-arguments.ts';
+
+const SETTINGS = {
+  request: { from: 'commandlog-request-larger-than', most: 'commandlog-large-request-max-len' },
+  reply: { from: 'commandlog-reply-larger-than', most: 'commandlog-large-reply-max-len' },
+} as const;
+
+export class SizeLogs {
+  readonly requests: SlowLog;
+  readonly replies: SlowLog;
+  private readonly settings: SettingsStore;
+  private readonly nowMs: () => number;
+
+  constructor(requests: SlowLog, replies: SlowLog, settings: SettingsStore, nowMs: () => number) {
+    this.requests = requests;
+    this.replies = replies;
+    this.settings = settings;
+    this.nowMs = nowMs;
+  }
+
+  /** Records a request of `bytes` bytes if it is large. `command` null: unknown, then nothing is recorded. */
+  noteRequest(command: Command | null, args: Args, bytes: number, client: SlowLogClient): void {
+    this.note(this.requests, 'request', command, args, bytes, client);
+  }
+
+  noteReply(command: Command | null, args: Args, bytes: number, client: SlowLogClient): void {
+    this.note(this.replies, 'reply', command, args, bytes, client);
+  }
+
+  private note(
+    log: SlowLog,
+    what: 'request' | 'reply',
+    command: Command | null,
+    args: Args,
+    bytes: number,
+    client: SlowLogClient,
+  ): void {
+    if (command === null || bytes < loggedFrom(this.settings, what)) return;
+    const most = this.settings.number(SETTINGS[what].most);
+    log.add(args, (arg) => isSecretArgument(command, args, arg), bytes, this.nowMs(), client, most);
+  }
+}
+
+/** The size from which on requests or replies are recorded; Infinity: none is. */
+export function loggedFrom(settings: SettingsStore, what: 'request' | 'reply'): number {
+  const bytes = settings.number(SETTINGS[what].from);
+  return bytes < 0 ? Number.POSITIVE_INFINITY : bytes;
+}

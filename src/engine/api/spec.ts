@@ -1,0 +1,206 @@
+/**
+ * CommandSpec describes a command: its data and its handler. Checks before it runs, routing, ACL categories, statistics and COMMAND DOCS
+ * follow from it. To add a command, add its spec to the table of its family, such as src/commands/strings/string-commands.ts.
+ */
+
+import type { Args } from '../../resp/args.ts';
+import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
+import type { CommandContext } from './command-context.ts';
+import type { Session } from './session.ts';
+
+/** Command flags, with Redis's names. Command.flagBits is a set of them. */
+export const FLAG = {
+  write: 1 << 0,
+  readonly: 1 << 1,
+  denyoom: 1 << 2,
+  admin: 1 << 3,
+  pubsub: 1 << 4,
+  noscript: 1 << 5,
+  blocking: 1 << 6,
+  loading: 1 << 7,
+  stale: 1 << 8,
+  skip_monitor: 1 << 9,
+  skip_slowlog: 1 << 10,
+  asking: 1 << 11,
+  fast: 1 << 12,
+  no_auth: 1 << 13,
+  may_replicate: 1 << 14,
+  sentinel: 1 << 15,
+  only_sentinel: 1 << 16,
+  no_mandatory_keys: 1 << 17,
+  protected: 1 << 18,
+  module: 1 << 19,
+  no_async_loading: 1 << 20,
+  no_multi: 1 << 21,
+  allow_busy: 1 << 22,
+  movablekeys: 1 << 23,
+} as const;
+export type FlagName = keyof typeof FLAG;
+
+/** Flags of a key specification, shown by COMMAND INFO. */
+export type KeyFlag =
+  | 'RO'
+  | 'RW'
+  | 'OW'
+  | 'RM'
+  | 'access'
+  | 'update'
+  | 'insert'
+  | 'delete'
+  | 'not_key'
+  | 'incomplete'
+  | 'variable_flags';
+
+/** Which arguments are keys: Redis's begin_search (an index, or behind a keyword) and find_keys (range or keynum). */
+export interface KeySpec {
+  flags: KeyFlag[];
+  /** Index of the first key argument; the command name is 0. With `keyword`: where the search for it begins. */
+  begin: number;
+  /**
+   * The keys follow the first argument that equals this word. A negative `begin` searches backwards, from that many arguments before the
+   * end.
+   */
+  keyword?: string;
+  find:
+    | { kind: 'range'; last: number; step: number; limit: number }
+    | { kind: 'keynum'; keynumIndex: number; firstKey: number; step: number }
+    /** Only `findKeys` can find them, or nothing can. */
+    | { kind: 'unknown' };
+  notes?: string;
+}
+
+export type CommandGroup =
+  | 'string'
+  | 'bitmap'
+  | 'generic'
+  | 'connection'
+  | 'server'
+  | 'list'
+  | 'hash'
+  | 'set'
+  | 'sorted-set'
+  | 'stream'
+  | 'hyperloglog'
+  | 'geo'
+  | 'pubsub'
+  | 'scripting'
+  | 'transactions'
+  | 'cluster';
+
+/**
+ * Runs under the latches of the shards of all its keys. Checks everything before its first change (rule "half a change ends the process").
+ */
+export type DataHandler = (ctx: CommandContext, args: Args, reply: ReplyWriter) => void;
+/** Runs without latches on the thread of the client: connection state, settings, introspection. */
+export type SessionHandler = (session: Session, args: Args, reply: ReplyWriter) => void;
+/**
+ * Which shards a command latches: those of its keys (default), all (FLUSHALL, KEYS, DBSIZE …), or 'chosen': `shardChoice` decides by the
+ * arguments.
+ */
+export type Reach = 'keys' | 'all' | 'chosen';
+/** Results of `shardChoice` besides a shard number: all shards, or those of the keys. */
+export const SHARD_CHOICE = { all: -1, keys: -2 } as const;
+
+export interface CommandDocArgument {
+  name: string;
+  type: 'string' | 'integer' | 'double' | 'key' | 'pattern' | 'unix-time' | 'pure-token' | 'oneof' | 'block';
+  token?: string;
+  optional?: boolean;
+  multiple?: boolean;
+  multipleToken?: boolean;
+  keySpecIndex?: number;
+  since?: string;
+  deprecatedSince?: string;
+  /** Shown in a syntax line instead of the name. */
+  display?: string;
+  arguments?: CommandDocArgument[];
+}
+
+export interface CommandSpec {
+  name: string;
+  /** Number of arguments, the name included; negative: at least -arity. */
+  arity: number;
+  flags: FlagName[];
+  keys: KeySpec[];
+  /** ACL categories without '@'. Those that follow from flags (write, read, fast, slow, admin, dangerous …) are added automatically. */
+  acl: string[];
+  since: string;
+  group: CommandGroup;
+  /** In our own words, not copied from Redis. */
+  summary: string;
+  complexity: string;
+  arguments?: CommandDocArgument[];
+  tips?: string[];
+  history?: [version: string, change: string][];
+  deprecatedSince?: string;
+  /** Which command to use instead, in Markdown. */
+  replacedBy?: string;
+  docFlags?: ('deprecated' | 'syscmd')[];
+  reach?: Reach;
+  /** For reach 'chosen': the one shard that this call latches, or a SHARD_CHOICE. Runs before the latches are taken. */
+  shardChoice?: (args: Args, spaces: readonly Keyspace[], db: number, shardOfSlot: Uint8Array) => number;
+  /** For keys with `variable_flags`: the flags that apply with these arguments. */
+  keyUse?: (args: Args) => KeyFlag[];
+  /** Arguments that are names of channels, or of patterns of channels. The user must be allowed to use them. */
+  channels?: 'first' | 'all' | 'patterns';
+  /**
+   * The error for users who may not read all keys, if the command reads keys that its arguments do not name (SORT … BY). Null: it does not.
+   */
+  readsUnnamedKeys?: (args: Args) => string | null;
+  /** Replaces `keys` where they are not exact: writes the indexes of the key arguments into `out` and returns their number. */
+  findKeys?: (args: Args, out: Int32Array) => number;
+  /**
+   * Arguments that the command stores unchanged as string values: the first, and the step to the next (0: only one). Each belongs to the
+   * only key, or to the key before it. Long ones are copied to the shard before the command runs (large-values.ts).
+   */
+  storedValues?: { first: number; step: number };
+  /** The argument with a DUMP payload for its only key. A long one is read in steps before the command runs (CommandContext.build). */
+  payloadArg?: number;
+  /**
+   * Its reply has the only copy of what it removed (LPOP) or assigned to the client (XREADGROUP). The client gets this reply even if the
+   * journal cannot be written; other writes then reply with an error.
+   */
+  handsOut?: true;
+  /** It only removes and needs no memory: it runs even if the shard is full. */
+  freesOnly?: true;
+  /**
+   * For blocked clients (rule "serve before release"): would the command find something now? It reads keys of held shards only, and changes
+   * nothing. Without it, a key of the expected type is enough.
+   */
+  isReady?: (ctx: CommandContext, args: Args) => boolean;
+  /** For blocked clients: running the command again needs the shards of all its keys, not only that of the changed key. */
+  needsAllKeys?: true;
+  /** Is never forwarded to another thread, because it reads or changes the client (CommandContext.session). */
+  runsOnClientThread?: true;
+  /** In cluster mode it runs in an open slot whichever keys are here (MIGRATE). */
+  movesKeys?: true;
+  /** Runs a script (EVAL, FCALL): the dispatcher runs it as an operation of several commands. */
+  runsScript?: true;
+  /** Runs the commands queued since MULTI (EXEC). */
+  runsTransaction?: true;
+  /** After MULTI it is not queued: it runs at once, ends the transaction, or is an error. */
+  duringMulti?: 'runs' | 'ends' | 'refused';
+  /** Runs even on the thread that is running a slow script. Other commands with `allow_busy` wait there until the script ends. */
+  duringScript?: true;
+  /** RESP2 clients may send it while they have subscriptions. */
+  forSubscribers?: true;
+  /** While writes are refused, it replies with their error: clients use it to check the server (PING). */
+  reportsDiskErrors?: true;
+  /** CLIENT CACHING still applies to the command after this one. */
+  keepsCachingChoice?: true;
+  /** Takes a few microseconds for data of any size: only a sample of the calls is timed, as with the flag `fast`. */
+  isQuick?: true;
+  /** It treats each key alike (DEL, MSET), so its record can be split by keys. The number of arguments per key, the key included. */
+  argumentsPerKey?: 1 | 2;
+  /** Key argument `key` is changed in another database (MOVE, COPY). `number` returns that database; -1: the client's own. */
+  otherDatabase?: { key: number; number: (args: Args) => number };
+  run?: DataHandler;
+  /** Replaces `run` after CLIENT SNAPSHOT, for a read that does more than look up keys (CommandContext.past). */
+  runInPast?: DataHandler;
+  session?: SessionHandler;
+  /** Subcommands, with their short names: 'get', not 'config|get'. */
+  subcommands?: CommandSpec[];
+  /** COMMAND and the statistics show only the container (DEBUG). */
+  hiddenSubcommands?: true;
+}

@@ -1,0 +1,133 @@
+/**
+ * All replicas get the same stream, so it has only commands of Redis 7.0. A newer record is replaced by what Redis 7.0 understands of it, and
+ * by wrapped records with the rest (wrapped-records.ts): deadlines of hash fields, and what XADD IDMP and XNACK remember.
+ */
+
+import { Args } from '../../resp/args.ts';
+import { ReplyWriter } from '../../resp/reply-writer.ts';
+import { RequestReader } from '../../resp/request-reader.ts';
+import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
+import { payloadOf } from '../../storage/keyspace/rdb-payload.ts';
+import { RDB_TYPE } from '../../storage/keyspace/rdb-types.ts';
+import type { StagedRecords } from './staged-records.ts';
+import { WRAP_PREFIX } from './wrapped-records.ts';
+
+/** Replaces the last staged record, which is parsed into `args`. `ks` has its key, with the change. */
+type Rewrite = (staged: StagedRecords, db: number, ks: Keyspace) => void;
+
+const REWRITES: ReadonlyMap<string, Rewrite> = new Map([
+  ['HPEXPIREAT', wrapWhole],
+  ['HPERSIST', wrapWhole],
+  ['XCFGSET', wrapWhole],
+  ['XIDMPRECORD', wrapWhole],
+  ['XNACK', wrapWhole],
+  ['HSETEX', splitHsetex],
+  ['RESTORE', splitRestore],
+]);
+const PAYLOAD = 3;
+const NO_BYTES = Buffer.alloc(0);
+
+const reader = new RequestReader();
+reader.maxBulkBytes = Number.MAX_SAFE_INTEGER;
+const args = new Args();
+const inner = new ReplyWriter(1024);
+
+/** Can records with this name need another form? */
+export function mayBeForeign(name: string): boolean {
+  return REWRITES.has(name);
+}
+
+/** True if argument `arg` of a record is a payload of RESTORE that Redis 7.0 can read. Such a record keeps its form. */
+export function isStockPayload(name: string, arg: number, firstByte: number): boolean {
+  return name === 'RESTORE' && arg === PAYLOAD && firstByte <= RDB_TYPE.streamListpacks2;
+}
+
+/** Gives the last staged record the form for all replicas. Its command has made the change in `ks`. */
+export function putStockForm(staged: StagedRecords, ks: Keyspace): void {
+  const last = staged.count - 1;
+  reader.read(staged.out.buf, staged.startOf(last), staged.out.pos, args);
+  REWRITES.get(args.text(0).toUpperCase())!(staged, staged.databaseOf(last), ks);
+  args.buf = NO_BYTES;
+  args.shrink(0);
+}
+
+/** Removes the last record; `args` then points into the copy that it returns. */
+function takeOut(staged: StagedRecords): Buffer {
+  const frame = staged.pop();
+  reader.read(frame, 0, frame.length, args);
+  return frame;
+}
+
+function putArgument(out: ReplyWriter, arg: number): void {
+  out.bulk(args.buf, args.starts[arg], args.ends[arg]);
+}
+
+function putWrapped(staged: StagedRecords, db: number, frame: Buffer): void {
+  const wrapped = Buffer.concat([WRAP_PREFIX, frame]);
+  const out = staged.start(db);
+  out.array(2);
+  out.bulkText('PING');
+  out.bulk(wrapped, 0, wrapped.length);
+}
+
+function findKey(ks: Keyspace, db: number): number {
+  const { buf, starts, ends } = args;
+  return ks.find(db, ks.hasher.hash(buf, starts[1], ends[1]), buf, starts[1], ends[1]);
+}
+
+function wrapWhole(staged: StagedRecords, db: number): void {
+  putWrapped(staged, db, staged.pop());
+}
+
+/** HSETEX key [PXAT ms | KEEPTTL] FIELDS count field value …: HSET removes the deadlines of the fields, HPEXPIREAT sets them again. */
+function splitHsetex(staged: StagedRecords, db: number, ks: Keyspace): void {
+  takeOut(staged);
+  let first = 2;
+  while (!args.equalsIgnoreCase(first, 'fields')) first++;
+  first += 2;
+  const out = staged.start(db);
+  out.array(2 + args.count - first);
+  out.bulkText('HSET');
+  putArgument(out, 1);
+  for (let i = first; i < args.count; i++) putArgument(out, i);
+  for (const [deadline, fields] of fieldsByDeadline(ks, db, first)) {
+    inner.array(5 + fields.length);
+    inner.bulkText('HPEXPIREAT');
+    putArgument(inner, 1);
+    inner.bulkNumber(deadline);
+    inner.bulkText('FIELDS');
+    inner.bulkNumber(fields.length);
+    for (const field of fields) putArgument(inner, field);
+    putWrapped(staged, db, inner.buf.subarray(0, inner.pos));
+    inner.rewind(0);
+  }
+}
+
+/** The arguments of HSETEX that name fields with a deadline. */
+function fieldsByDeadline(ks: Keyspace, db: number, first: number): Map<number, number[]> {
+  const h = findKey(ks, db);
+  const { hashes } = ks.values;
+  hashes.open(ks.structure(h), ks.encodingOf(h), 0);
+  const found = new Map<number, number[]>();
+  for (let i = first; i < args.count; i += 2) {
+    const deadline = hashes.deadlineAt(hashes.locate(args.buf, args.starts[i], args.ends[i]));
+    if (deadline < 0) continue;
+    if (!found.has(deadline)) found.set(deadline, []);
+    found.get(deadline)!.push(i);
+  }
+  return found;
+}
+
+/** RESTORE key ms payload REPLACE …: a payload of a newer type comes twice, first in the form of Redis 7.0. */
+function splitRestore(staged: StagedRecords, db: number, ks: Keyspace): void {
+  if (isStockPayload('RESTORE', PAYLOAD, args.buf[args.starts[PAYLOAD]])) return;
+  const frame = takeOut(staged);
+  const payload = payloadOf(ks, findKey(ks, db), false, 'stock');
+  const out = staged.start(db);
+  out.array(args.count);
+  for (let i = 0; i < args.count; i++) {
+    if (i === PAYLOAD) out.bulk(payload.buf, 0, payload.pos);
+    else putArgument(out, i);
+  }
+  putWrapped(staged, db, frame);
+}

@@ -1,0 +1,21 @@
+/** The users of the server as a thread knows them. */
+
+import type { SettingsStore } from '../../config/settings-store.ts';
+import type { ShardAccess } from '../../storage/shard/shard-access.ts';
+import { Users, type UsersMemory } from '../acl/users.ts';
+import type { CommandTable } from './command.ts';
+import { aclCatalog } from './permission.ts';
+
+export function threadUsers(
+  memory: UsersMemory,
+  commands: CommandTable,
+  settings: SettingsStore,
+  access: Pick<ShardAccess, 'renewGeneration'>,
+): Users {
+  return new Users({
+    memory,
+    catalog: aclCatalog(commands),
+    opensChannels: () => settings.text('acl-pubsub-default') === 'allchannels',
+    announce: () => access.renewGeneration(),
+  });
+}

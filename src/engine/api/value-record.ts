@@ -1,0 +1,64 @@
+/**
+ * Records the current value of a key, or that it does not exist. Used when the command itself cannot be a record, because it reads keys of
+ * other shards (rule "closed records") or keys that are not journalled.
+ */
+import { NO_DEADLINE, TYPE_STRING } from '../../storage/keyspace/entry.ts';
+import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
+import { payloadOf } from '../../storage/keyspace/rdb-payload.ts';
+import type { CommandContext } from './command-context.ts';
+import type { RecordWriter } from './record-taker.ts';
+import { NO_WRITER } from './record-taker.ts';
+
+/** Starts the record: Records, or a journal. */
+export interface RecordStart {
+  start(ctx: CommandContext, ks: Keyspace, db: number, argc: number): RecordWriter;
+}
+
+/** Writes `SET`, `RESTORE … REPLACE` or `DEL` for the key buf[start, end), whose hash is `hash`. */
+export function recordValue(
+  to: RecordStart,
+  ctx: CommandContext,
+  ks: Keyspace,
+  db: number,
+  hash: number,
+  buf: Buffer,
+  start: number,
+  end: number,
+): void {
+  const h = ks.find(db, hash, buf, start, end);
+  if (h === 0) {
+    const record = to.start(ctx, ks, db, 2);
+    record.argText('DEL');
+    record.arg(buf, start, end);
+    return;
+  }
+  const deadline = ks.deadlineOf(h);
+  const isString = ks.typeOf(h) === TYPE_STRING;
+  const record = to.start(
+    ctx,
+    ks,
+    db,
+    isString ? (deadline === NO_DEADLINE ? 3 : 5) : deadline === NO_DEADLINE ? 5 : 6,
+  );
+  if (record === NO_WRITER) return;
+  record.argText(isString ? 'SET' : 'RESTORE');
+  record.arg(buf, start, end);
+  if (isString) recordString(record, ks, h, deadline);
+  else recordStructure(record, ks, h, deadline);
+}
+
+function recordString(record: RecordWriter, ks: Keyspace, h: number, deadline: number): void {
+  ks.value(h);
+  record.arg(ks.vBuf, ks.vStart, ks.vEnd);
+  if (deadline === NO_DEADLINE) return;
+  record.argText('PXAT');
+  record.argNumber(deadline);
+}
+
+function recordStructure(record: RecordWriter, ks: Keyspace, h: number, deadline: number): void {
+  record.argNumber(Math.max(deadline, 0));
+  const payload = payloadOf(ks, h, false);
+  record.arg(payload.buf, 0, payload.pos);
+  record.argText('REPLACE');
+  if (deadline !== NO_DEADLINE) record.argText('ABSTTL');
+}

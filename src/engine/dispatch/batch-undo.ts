@@ -1,0 +1,45 @@
+/** Takes back the changes of an atomic batch while it still holds its latches: those in the shards, and the staged records. */
+import { UndoLog } from '../../../native-free-shm/undo-log.ts';
+import type { CommandContext } from '../api/command-context.ts';
+import type { AtomicBatch } from './atomic-batch.ts';
+
+export class BatchUndo {
+  private readonly ctx: CommandContext;
+  private readonly batch: AtomicBatch;
+  private readonly logs: readonly UndoLog[];
+  private readonly oldRoots: readonly Int32Array[];
+
+  constructor(ctx: CommandContext, batch: AtomicBatch) {
+    this.ctx = ctx;
+    this.batch = batch;
+    this.logs = ctx.spaces.map((ks) => new UndoLog(ks.arena));
+    this.oldRoots = ctx.spaces.map((ks) => new Int32Array(ks.roots.length));
+  }
+
+  /** Captures all latched shards. `keep` or `undo` must follow before the latches are released. */
+  begin(): void {
+    for (let i = 0; i < this.batch.latchedCount; i++) this.capture(this.batch.latched[i]);
+  }
+
+  /** Captures a shard that the batch has latched after `begin`. */
+  capture(shard: number): void {
+    this.logs[shard].begin();
+    this.oldRoots[shard].set(this.ctx.spaces[shard].roots);
+  }
+
+  /** Makes the changes permanent. */
+  keep(): void {
+    for (let i = 0; i < this.batch.latchedCount; i++) this.logs[this.batch.latched[i]].keep();
+  }
+
+  /** Restores the latched shards as they were captured. */
+  undo(): void {
+    const { batch, ctx } = this;
+    for (let i = 0; i < batch.latchedCount; i++) {
+      const shard = batch.latched[i];
+      this.logs[shard].undo();
+      ctx.spaces[shard].roots.set(this.oldRoots[shard]);
+    }
+    ctx.discardEffects();
+  }
+}

@@ -1,0 +1,21 @@
+import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import type { Command } from '../api/command.ts';
+import type { ServerContext } from '../api/session.ts';
+
+const MINUS = 45;
+
+/**
+ * Counts a call for INFO commandstats and errorstats. `start`: where its reply begins. `isErrorCounted`: a script returned the error of one of
+ * its commands.
+ */
+export function countCall(
+  { commandStats, errorStats }: ServerContext,
+  command: Command,
+  reply: ReplyWriter,
+  start: number,
+  isErrorCounted: boolean,
+): void {
+  const failed = reply.pos > start && reply.buf[start] === MINUS;
+  commandStats.called(command.id, 0, failed);
+  if (failed && !isErrorCounted) errorStats.count(reply.buf, start + 1, reply.pos);
+}

@@ -1,0 +1,35 @@
+/**
+ * Exceptions outside the handlers of data commands, which the executor guards itself. If no data has changed, the client gets an error and
+ * the server goes on (rule "half a change ends the process").
+ */
+
+import { ServerEndedError } from '../../env/host.ts';
+import { type Args, ArgumentTooLongError } from '../../resp/args.ts';
+import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import type { Command } from '../api/command.ts';
+import { exceptionError } from '../api/errors.ts';
+import type { Session } from '../api/session.ts';
+
+/**
+ * Returns the error reply for an exception of a command that has changed no data, and logs it if it is a bug. `command` is null for an
+ * unknown one. The end of an embedded server is thrown again.
+ */
+export function reportFailure(session: Session, command: Command | null, error: unknown): string {
+  if (error instanceof ServerEndedError) throw error;
+  const name = command?.fullName ?? 'an unknown command';
+  if (!(error instanceof ArgumentTooLongError))
+    session.server.control.log(`Internal error in ${name}: ${error instanceof Error ? error.stack : error}`);
+  return exceptionError(name, error);
+}
+
+/** Runs a command without keys inside EXEC or a script. An exception becomes its reply, so the other commands still run. */
+export function runNestedSessionCommand(session: Session, command: Command, args: Args, reply: ReplyWriter): void {
+  const start = reply.pos;
+  try {
+    command.session!(session, args, reply);
+  } catch (error) {
+    const text = reportFailure(session, command, error);
+    reply.rewind(start);
+    reply.error(text);
+  }
+}

@@ -1,0 +1,81 @@
+/**
+ * The latches of a command's shards (`ctx.held`): taken in ascending order, all or none (rule "latch protocol", rule "wait without
+ * latches").
+ */
+import type { Doorbell } from '../../../native-free-shm/doorbell.ts';
+import { enqueueAll, type Latch } from '../../../native-free-shm/latch.ts';
+import type { LatchPriority } from '../../../native-free-shm/latch-priority.ts';
+import type { CommandContext } from '../api/command-context.ts';
+import { COUNTER } from '../stats/server-counters.ts';
+
+/** Microseconds that a thread spins for a busy latch (rule "latch protocol"). */
+export const SPIN_MICROS = 20;
+
+export interface CommandLatchParts {
+  ctx: CommandContext;
+  /** By shard. */
+  latches: readonly Latch[];
+  latchPriority: LatchPriority;
+  /** This thread's own. */
+  doorbell: Doorbell;
+}
+
+export class CommandLatches {
+  readonly latches: readonly Latch[];
+  readonly latchPriority: LatchPriority;
+  /** A command of the master of this replica waits with this thread's priority. */
+  keepsPriority = false;
+  private readonly ctx: CommandContext;
+  private readonly doorbell: Doorbell;
+  private readonly wanted: Latch[];
+
+  constructor(parts: CommandLatchParts) {
+    this.ctx = parts.ctx;
+    this.latches = parts.latches;
+    this.latchPriority = parts.latchPriority;
+    this.doorbell = parts.doorbell;
+    this.wanted = parts.latches.slice();
+  }
+
+  /** Spins shortly for each busy latch. False: one stayed busy, and none is held. */
+  acquire(): boolean {
+    const { ctx, latches } = this;
+    for (let i = 0; i < ctx.heldCount; i++) {
+      const latch = latches[ctx.held[i]];
+      if (latch.tryAcquire()) continue;
+      ctx.counters[COUNTER.latchCollisions]++;
+      if (latch.acquireSpin(SPIN_MICROS)) continue;
+      ctx.counters[COUNTER.latchWaits]++;
+      latch.countWait();
+      while (--i >= 0) latches[ctx.held[i]].release();
+      return false;
+    }
+    return true;
+  }
+
+  /**
+   * As acquire, for a command that waits: if a latch is busy, this thread's doorbell rings when it is released. `priority`: the command
+   * requests priority (rule "wait without latches"), or has it, until it has its latches.
+   */
+  acquireWaiting(priority: boolean): boolean {
+    const { ctx, wanted } = this;
+    for (let i = 0; i < ctx.heldCount; i++) wanted[i] = this.latches[ctx.held[i]];
+    if (priority && this.latchPriority.request()) {
+      this.latchPriority.want(wanted, ctx.heldCount);
+      ctx.counters[COUNTER.latchTurns]++;
+    }
+    if (!enqueueAll(wanted, ctx.heldCount, this.doorbell)) return false;
+    if (priority) this.leavePriority();
+    return true;
+  }
+
+  /** Gives up priority, so that another thread gets it. */
+  leavePriority(): void {
+    if (this.latchPriority.mine()) this.latchPriority.end();
+  }
+
+  release(): void {
+    const { ctx, latches } = this;
+    for (let i = 0; i < ctx.heldCount; i++) latches[ctx.held[i]].release();
+  }
+}

@@ -1,0 +1,281 @@
+/**
+ * How long commands take: INFO commandstats and latencystats, SLOWLOG, the LATENCY events `command`, `fast-command` and
+ * `command-unblocking`.
+ *
+ * Two readings of the clock cost as much as a small command, so not every call is timed:
+ *
+ *   exact    All calls of a command that is not *quick* (Redis's flag `fast`, or `isQuick` in its specification), and all calls that
+ *            waited. The first WARM_CALLS of a quick command, also after CONFIG RESETSTAT. All calls while `slowlog-log-slower-than` is
+ *            below ALL_BELOW_MICROS, or while the thread is alert.
+ *   sampled  One call in SAMPLE_EVERY of a quick command; it represents the others in the statistics.
+ *   segment  The commands of a batch between two readings of the clock (Connection). The time that no timed command took was spent in
+ *            untimed commands or in parsing. If it exceeds the limit of SLOWLOG or LATENCY, a quick command was slow. If the segment had
+ *            one command, that is recorded; else the slow one is unknown, and the thread is *alert* for ALERT_MS: it times every call, so
+ *            that it records the next slow one.
+ *
+ * The time of a command does not include waiting for a latch or for another thread.
+ *
+ * Invariant 1: countdown[command id] is the number of calls until the next timed one; 0 if all calls are timed. An untimed call costs one
+ *              decrement.
+ * Invariant 2: an exact call counts once, a sample for all untimed calls. Otherwise slow calls, which are timed more often, would raise the
+ *   mean.
+ */
+
+import type { Args } from '../../resp/args.ts';
+import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import type { Command } from '../api/command.ts';
+import type { CommandContext } from '../api/command-context.ts';
+import { SAMPLE_EVERY } from '../api/hot-keys.ts';
+import { isSecretArgument } from '../api/secret-arguments.ts';
+import { FLAG } from '../api/spec.ts';
+import type { CommandStats } from '../stats/command-stats.ts';
+import type { LatencyEvent, LatencyEvents } from '../stats/latency-events.ts';
+import type { LatencyHistograms } from '../stats/latency-histograms.ts';
+import type { ShardLoads } from '../stats/shard-loads.ts';
+import type { SlowLog, SlowLogClient } from '../stats/slow-log.ts';
+import { LoadSamples, type LoadSamplesParts } from './load-samples.ts';
+
+const WARM_CALLS = 16;
+const ALL_BELOW_MICROS = 1000;
+const ALERT_MS = 2_000;
+
+export interface TimingParts extends LoadSamplesParts {
+  readonly commandStats: CommandStats;
+  readonly latencyHistograms: LatencyHistograms;
+  readonly latencyEvents: LatencyEvents;
+  readonly slowLog: SlowLog;
+  readonly shardLoads: Pick<ShardLoads, 'add'>;
+  nowMs(): number;
+}
+
+function isQuick(command: Command): boolean {
+  return (command.flagBits & FLAG.fast) !== 0 || command.spec.isQuick === true;
+}
+
+function eventOf(command: Command): LatencyEvent {
+  return (command.flagBits & FLAG.fast) !== 0 ? 'fast-command' : 'command';
+}
+
+export class CommandTiming {
+  readonly countdown: Int32Array;
+  /** By command id: 1 if only samples of its calls are timed. */
+  private readonly isSampled: Uint8Array;
+  private readonly warm: Uint8Array;
+  private readonly quick: Uint8Array;
+  private readonly commands: readonly Command[];
+  private readonly parts: TimingParts;
+  private readonly steadyMs: () => number;
+  /** Its shards are those of the last command. */
+  private readonly ctx: Pick<CommandContext, 'held' | 'heldCount'>;
+  /** One word: the id of the timed command that runs, plus one; or 0. */
+  private readonly running: Int32Array;
+  private readonly samples: LoadSamples;
+  private readonly reply: ReplyWriter;
+  /** By command id, because EXEC and scripts nest calls: where the reply of its timed call begins. */
+  private readonly replyAt: Int32Array;
+  private settingsEpoch = -1;
+  /** The last known value of CommandStats.resets. */
+  private resets = 0;
+  private slowerThanMicros = -1;
+  private maxEntries = 0;
+  private latencyThresholdMs = 0;
+  private isTracking = false;
+  /** All calls are timed. Null until `choosePeriods` has run. */
+  private timesAll: boolean | null = null;
+  private alertUntilMs = 0;
+  /** The running segment: its begin, and the time of its timed commands. */
+  private segmentBeganMs = 0;
+  private segmentTimedMs = 0;
+  private segmentCalls = 0;
+
+  constructor(
+    commands: readonly Command[],
+    parts: TimingParts,
+    steadyMs: () => number,
+    ctx: Pick<CommandContext, 'held' | 'heldCount'>,
+    reply: ReplyWriter,
+    running: Int32Array = new Int32Array(1),
+  ) {
+    this.ctx = ctx;
+    this.reply = reply;
+    this.replyAt = new Int32Array(commands.length);
+    this.samples = new LoadSamples(parts);
+    this.running = running;
+    this.commands = commands;
+    this.parts = parts;
+    this.steadyMs = steadyMs;
+    this.countdown = new Int32Array(commands.length);
+    this.isSampled = new Uint8Array(commands.length);
+    this.warm = new Uint8Array(commands.length).fill(WARM_CALLS);
+    this.quick = Uint8Array.from(commands, (command) => (isQuick(command) ? 1 : 0));
+    this.refresh();
+  }
+
+  /** Reads the settings. Call it when their epoch has changed. */
+  refresh(): void {
+    const { settings } = this.parts;
+    this.settingsEpoch = settings.epoch;
+    this.slowerThanMicros = settings.number('slowlog-log-slower-than');
+    this.maxEntries = settings.number('slowlog-max-len');
+    this.latencyThresholdMs = settings.number('latency-monitor-threshold');
+    this.isTracking = settings.flag('latency-tracking');
+    this.samples.refresh();
+    this.choosePeriods();
+  }
+
+  private choosePeriods(): void {
+    const slow = this.slowerThanMicros;
+    const all = (slow >= 0 && slow < ALL_BELOW_MICROS) || this.alertUntilMs > 0;
+    if (all === this.timesAll) return;
+    this.timesAll = all;
+    for (let id = 0; id < this.isSampled.length; id++) {
+      this.isSampled[id] = all ? 0 : this.quick[id];
+      this.countdown[id] = 0;
+    }
+  }
+
+  /** After CONFIG RESETSTAT the first calls are timed again, so that INFO commandstats shows a time for each command. */
+  private checkForReset(): void {
+    const { resets } = this.parts.commandStats;
+    if (resets === this.resets) return;
+    this.resets = resets;
+    this.warm.fill(WARM_CALLS);
+    this.countdown.fill(0);
+  }
+
+  /** Begins a timed call: call it when the countdown of the command went below 0. Returns the time for `end`. */
+  begin(id: number): number {
+    this.recount(id);
+    this.replyAt[id] = this.reply.pos;
+    return this.steadyMs();
+  }
+
+  /** As `begin`, for callers that use `now` and `ended`. */
+  recount(id: number): void {
+    this.running[0] = id + 1;
+    if (this.warm[id] > 0) {
+      this.warm[id]--;
+      this.countdown[id] = 0;
+    } else {
+      this.countdown[id] = this.isSampled[id] === 0 ? 0 : this.samples.nextGap();
+    }
+  }
+
+  /** Ends a timed call. `began`: what `begin` returned. */
+  end(command: Command, args: Args, began: number, client: SlowLogClient): void {
+    this.ended(command, args, this.steadyMs() - began, this.isExact(command.id), client, this.replyBytes(command));
+  }
+
+  private replyBytes({ id }: Command): number {
+    return Math.max(this.reply.pos - this.replyAt[id], 0);
+  }
+
+  /** Ends a timed call that took `ms`. `exact`: what `isExact` returned at its begin. */
+  ended(command: Command, args: Args, ms: number, exact: boolean, client: SlowLogClient, replyBytes: number): void {
+    this.running[0] = 0;
+    this.segmentTimedMs += ms;
+    this.note(command, args, ms, exact, client, replyBytes);
+  }
+
+  /** Is the timed call that has just begun exact, not a sample? */
+  isExact(id: number): boolean {
+    return this.countdown[id] === 0;
+  }
+
+  /** As `end`, for a call of a script. SLOWLOG shows only the script. */
+  endNested(command: Command, began: number): void {
+    const micros = (this.steadyMs() - began) * 1000;
+    const exact = this.countdown[command.id] === 0;
+    this.parts.commandStats.timed(command.id, micros, exact);
+    if (this.isTracking) this.parts.latencyHistograms.add(command.id, micros, exact ? 1 : SAMPLE_EVERY);
+  }
+
+  /** Begins an attempt to run a command that waits. Returns the time for `endWaited`. */
+  beginWaited(command: Command): number {
+    this.running[0] = command.id + 1;
+    this.replyAt[command.id] = this.reply.pos;
+    return this.steadyMs();
+  }
+
+  /** The time, after `recount`. */
+  now(): number {
+    return this.steadyMs();
+  }
+
+  /** As `end`, for a command that waited or that another worker forwarded. All of these are timed. */
+  endWaited(command: Command, args: Args, began: number, client: SlowLogClient): void {
+    this.running[0] = 0;
+    this.note(command, args, this.steadyMs() - began, true, client, this.replyBytes(command));
+  }
+
+  /** As `end`, for a blocking command; serving it took `ms`. */
+  endUnblocked(command: Command, args: Args, ms: number, client: SlowLogClient, replyBytes: number): void {
+    this.note(command, args, ms, true, client, replyBytes, 'command-unblocking');
+  }
+
+  private note(
+    command: Command,
+    args: Args,
+    ms: number,
+    exact: boolean,
+    client: SlowLogClient,
+    replyBytes: number,
+    event = eventOf(command),
+  ): void {
+    const { parts } = this;
+    const micros = ms * 1000;
+    parts.commandStats.timed(command.id, micros, exact);
+    // a command that only concerns its session leaves those of an earlier one in `held`
+    if (command.session === null || command.isScript || command.runsTransaction)
+      parts.shardLoads.add(this.ctx.held, this.ctx.heldCount, exact ? micros : micros * SAMPLE_EVERY);
+    if (this.samples.isOn) this.samples.note(command, args, micros, replyBytes, exact);
+    // CONFIG SET slowlog-log-slower-than holds for itself, as in Redis
+    if (parts.settings.epoch !== this.settingsEpoch) this.refresh();
+    this.checkForReset();
+    if (this.isTracking) parts.latencyHistograms.add(command.id, micros, exact ? 1 : SAMPLE_EVERY);
+    this.noteSlow(command, args, ms, client, event);
+  }
+
+  private noteSlow(command: Command, args: Args, ms: number, client: SlowLogClient, event = eventOf(command)): void {
+    const { parts } = this;
+    const micros = ms * 1000;
+    const noted = this.slowerThanMicros >= 0 && Math.floor(micros) >= this.slowerThanMicros;
+    if (noted && (command.flagBits & FLAG.skip_slowlog) === 0) {
+      const isSecret = (arg: number): boolean => isSecretArgument(command, args, arg);
+      parts.slowLog.add(args, isSecret, micros, parts.nowMs(), client, this.maxEntries);
+    }
+    if (this.latencyThresholdMs > 0 && ms >= this.latencyThresholdMs) {
+      parts.latencyEvents.add(event, ms, parts.nowMs());
+    }
+  }
+
+  /** Begins a segment. `calls`: the number of commands that this thread has run. Returns the time, steady ms. */
+  openSegment(calls: number): number {
+    this.checkForReset();
+    this.segmentCalls = calls;
+    this.segmentTimedMs = 0;
+    return (this.segmentBeganMs = this.steadyMs());
+  }
+
+  /** Ends the segment, and returns the time, steady ms. `id`: of its last command if `args` still has that one, else -1. */
+  closeSegment(calls: number, id: number, args: Args, client: SlowLogClient): number {
+    const now = this.steadyMs();
+    if (this.alertUntilMs > 0 && now >= this.alertUntilMs) {
+      this.alertUntilMs = 0;
+      this.choosePeriods();
+    }
+    const untimedMs = now - this.segmentBeganMs - this.segmentTimedMs;
+    const slowMs = this.slowerThanMicros < 0 ? Number.POSITIVE_INFINITY : this.slowerThanMicros / 1000;
+    const lateMs = this.latencyThresholdMs > 0 ? this.latencyThresholdMs : Number.POSITIVE_INFINITY;
+    if (untimedMs < slowMs && untimedMs < lateMs) return now;
+    // all calls were timed, so the time was spent in parsing
+    if (this.timesAll || calls === this.segmentCalls) return now;
+    if (calls - this.segmentCalls === 1 && id >= 0) {
+      if (this.segmentTimedMs === 0) this.noteSlow(this.commands[id], args, untimedMs, client);
+      return now;
+    }
+    this.alertUntilMs = now + ALERT_MS;
+    this.choosePeriods();
+    return now;
+  }
+}

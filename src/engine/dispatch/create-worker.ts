@@ -1,0 +1,223 @@
+/** Creates all parts that run commands on one thread. The server's workers, tests and benchmarks use it. */
+
+import type { DeferredCleanup } from '../../../native-free-shm/deferred-cleanup.ts';
+import { HalfSipHash } from '../../../native-free-shm/half-siphash.ts';
+import { SlotView } from '../../features/cluster/redirects/slot-view.ts';
+import { DataReplies } from '../../features/raft/data/data-replies.ts';
+import { FeedReaders } from '../../features/replication/feed/feed-readers.ts';
+import type { Args } from '../../resp/args.ts';
+import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import type { StreamLog } from '../../storage/backlog/stream-log.ts';
+import type { Journal } from '../../storage/journal/journal.ts';
+import type { InterestTable } from '../../storage/shard/interest-table.ts';
+import type { ShardAccess } from '../../storage/shard/shard-access.ts';
+import { FIRST_WORKER, type SharedMemory } from '../../storage/shard/shared-memory.ts';
+import { WaiterQueues } from '../../storage/shard/waiter-queues.ts';
+import type { Users } from '../acl/users.ts';
+import type { CommandTable } from '../api/command.ts';
+import { CommandContext } from '../api/command-context.ts';
+import { JournalTaker } from '../api/journal-taker.ts';
+import type { RecordTaker } from '../api/record-taker.ts';
+import type { ServerContext } from '../api/session.ts';
+import { StreamTaker } from '../api/stream-taker.ts';
+import type { PushHub } from '../pubsub/push-hub.ts';
+import type { ScriptRuntime } from '../scripting/script-runtime.ts';
+import type { ClientRecords } from '../stats/client-records.ts';
+import { BlockedClients } from './blocked-clients.ts';
+import { CommandTiming } from './command-timing.ts';
+import { Dispatcher } from './dispatcher.ts';
+import { Evictor } from './evictor.ts';
+import { Executor, type ExecutorParts } from './executor.ts';
+import type { ThreadFacts } from './gate.ts';
+import { LocalDeadlines } from './local-deadlines.ts';
+import { MemoryBudget } from './memory-budget.ts';
+import { ClientPasts } from './modes/client-pasts.ts';
+import { ModificationNotifier } from './modification-notifier.ts';
+import { PipelineReader } from './pipeline-reader.ts';
+import { ReadyKeys } from './ready-keys.ts';
+import type { WorkerRings } from './ring-transport.ts';
+import { Watches } from './watches.ts';
+
+export interface WorkerParts {
+  commands: CommandTable;
+  shared: SharedMemory;
+  access: ShardAccess;
+  /** By shard: clients that watch keys or wait for them. */
+  interests: readonly InterestTable[];
+  journals: readonly Journal[];
+  /** This thread's own. */
+  counters: Float64Array;
+  clients: ClientRecords;
+  users: Users;
+  pushes: PushHub;
+  scripting: ScriptRuntime;
+  cleanup: DeferredCleanup;
+  rings: WorkerRings;
+  facts: ThreadFacts;
+  /** The thread's parsed arguments and its reply buffer. */
+  args: Args;
+  reply: ReplyWriter;
+  random32: () => number;
+  /** Unix ms. */
+  nowMs: () => number;
+  /** See Clock.monotonicMs. */
+  monotonicMs: () => number;
+  /** See ExecutorParts. */
+  awaitShardTime?: () => void;
+  steadyMs: () => number;
+  /** Schedules a call of `blocked.expire` at this monotonic ms or somewhat later; replaces the previous schedule. */
+  scheduleBlocked: (atMs: number) => void;
+  awaitJournal: ExecutorParts['awaitJournal'];
+  fail: ExecutorParts['fail'];
+  /** Creates what session commands see of the thread. */
+  makeContext: (
+    own: Pick<
+      ServerContext,
+      'watches' | 'pasts' | 'blocked' | 'feedReaders' | 'users' | 'propagate' | 'raft' | 'slots' | 'usedBytes'
+    >,
+  ) => ServerContext;
+  /** Gets the duration of each eviction cycle, in ms. */
+  noteEviction?: (ms: number) => void;
+  /** Creates further takers of records, besides the journals. Called once for each CommandContext. */
+  otherTakers?: () => RecordTaker[];
+  /** Null: there can be no replicas (tests). */
+  replication?: StreamLog | null;
+  /** One word with the timed command that runs (CommandTiming). */
+  running?: Int32Array;
+}
+
+export interface Worker {
+  readonly ctx: CommandContext;
+  readonly executor: Executor;
+  readonly pipeline: PipelineReader;
+  readonly watches: Watches;
+  readonly blocked: BlockedClients;
+  readonly server: ServerContext;
+  readonly timing: CommandTiming;
+  readonly dispatcher: Dispatcher;
+  readonly evictor: Evictor;
+  readonly localDeadlines: LocalDeadlines;
+}
+
+/** The parts that all executors of a thread share. */
+export function executorParts(parts: WorkerParts): Omit<ExecutorParts, 'ctx'> {
+  const { access, shared, rings } = parts;
+  return {
+    ...parts,
+    latches: access.latches,
+    headers: access.headers,
+    versions: access.versions,
+    process: access.process,
+    latchPriority: access.latchPriority,
+    doorbell: access.doorbells[FIRST_WORKER + rings.worker],
+    hasher: new HalfSipHash(shared.hashKey[0], shared.hashKey[1]),
+    memory: new MemoryBudget(
+      access.spaces,
+      access.snapshots,
+      () => parts.scripting.store.storedBytes,
+      () => parts.clients.dynamicBytes(),
+    ),
+  };
+}
+
+/** The takers of records, for one CommandContext. To add a taker, add it here. */
+function recordTakers({ journals, commands, otherTakers }: WorkerParts): RecordTaker[] {
+  return [new JournalTaker(journals, commands), ...(otherTakers?.() ?? [])];
+}
+
+function streamTaker({ replication }: WorkerParts): StreamTaker | undefined {
+  return replication ? new StreamTaker(replication) : undefined;
+}
+
+/** See ServerContext.propagate. */
+function propagator(ctx: CommandContext): ServerContext['propagate'] {
+  const { stream } = ctx.records;
+  return ({ server, db, isExecuting }, name, args, first) => {
+    const isRecorded = isExecuting ? ctx.records.isStreaming : server.replication.isOpen;
+    if (!isRecorded || stream?.wants() !== true) return;
+    stream.takeKeyless(db, name, args, first);
+    if (!isExecuting) stream.publish(ctx);
+  };
+}
+
+export function createWorker(parts: WorkerParts): Worker {
+  const { access, interests, clients, pushes, rings, cleanup } = parts;
+  const ctx = new CommandContext({
+    ...parts,
+    spaces: access.spaces,
+    shardOfSlot: access.shardOfSlot,
+    takers: recordTakers(parts),
+    stream: streamTaker(parts),
+  });
+  if (access.slotTable !== null) ctx.slots = new SlotView(access.slotTable);
+  const shared = executorParts(parts);
+  const executor = new Executor({ ...shared, ctx });
+  if (access.raft !== null) executor.batch.replies = new DataReplies(access.raft, ctx);
+  const watches = new Watches(interests, access.latches, clients, cleanup);
+  const queues = interests.map((table) => new WaiterQueues(table));
+  const blocked = new BlockedClients({
+    ...{ queues, latches: access.latches, clients, cleanup, worker: rings.worker },
+    nowMs: parts.monotonicMs,
+    schedule: parts.scheduleBlocked,
+  });
+  // blocked clients are served while another command runs
+  const serving = new CommandContext({
+    ...{ ...parts, spaces: access.spaces, shardOfSlot: access.shardOfSlot, takers: recordTakers(parts) },
+    stream: streamTaker(parts),
+    modified: ctx.modified,
+    keyChanges: ctx.keyChanges,
+  });
+  const readyKeys = new ReadyKeys({
+    ...{
+      queues,
+      clients,
+      users: parts.users,
+      outgoing: blocked.outgoing,
+      steadyMs: parts.steadyMs,
+      nowMs: parts.nowMs,
+    },
+    executor: new Executor({ ...shared, ctx: serving, batch: executor.batch, memory: executor.memory }),
+  });
+  const localDeadlines = new LocalDeadlines(executor, parts.steadyMs);
+  const listeners = new ModificationNotifier(interests, pushes, readyKeys, localDeadlines);
+  for (const one of [ctx, serving]) {
+    one.listeners = listeners;
+    one.raft = access.raft;
+    one.reads = pushes.reads;
+    one.scripting = parts.scripting;
+  }
+  const feedReaders = new FeedReaders(blocked, executor.batch, rings.worker);
+  const pasts = new ClientPasts(access, executor, cleanup, () => rings.ringSelf());
+  const server = parts.makeContext({
+    pasts,
+    watches,
+    blocked,
+    feedReaders,
+    users: parts.users,
+    propagate: propagator(ctx),
+    raft: access.raft,
+    slots: ctx.slots,
+    usedBytes: () => executor.memory.usedBytes(),
+  });
+  const timing = new CommandTiming(parts.commands.byId, server, parts.steadyMs, ctx, parts.reply, parts.running);
+  const evictor = new Evictor(executor, parts.steadyMs, parts.noteEviction ?? (() => {}));
+  // a Raft follower cannot evict, and must still queue the commands of MULTI: its leader decides
+  const facts = { ...parts.facts, overMemory: () => executor.memory.isRefusing() && access.raft?.leadsAny !== false };
+  const dispatcher = new Dispatcher({
+    pasts,
+    ...{ server, watches, blocked, executor, timing, readyKeys, rings, facts, evictor, reply: parts.reply },
+    ...{ latchPriority: access.latchPriority, counters: parts.counters, ownerOf: access.owners.ofShard },
+  });
+  return {
+    ctx,
+    executor,
+    pipeline: new PipelineReader(executor),
+    watches,
+    blocked,
+    server,
+    timing,
+    dispatcher,
+    evictor,
+    localDeadlines,
+  };
+}

@@ -1,0 +1,560 @@
+/**
+ * Takes each command of this worker's clients through the gate, to its shards, and runs it.
+ *
+ *   dispatch ──► gate (gate.ts) ──► route (shard-router.ts) ──► Executor.execute ──► reply
+ *                  │                                               │ latches busy
+ *                  ▼ paused                                        ▼
+ *             PausedCommands                         WaitingCommands, or ForwardedCommands to the owner of the shard
+ *
+ * Invariant 1: a parked session runs no further command until its reply has come, so each client sees its commands run in order. It is
+ *              in one place only: PausedCommands, WaitingCommands, ForwardedCommands, BlockedClients, KeyMoves, or with the acceptor.
+ */
+
+import type { LatchPriority } from '../../../native-free-shm/latch-priority.ts';
+import { heldByMe } from '../../../native-free-shm/latch-watch.ts';
+import { LostSlots } from '../../features/cluster/redirects/lost-slots.ts';
+import { REFUSED, RUNS, SlotGate } from '../../features/cluster/redirects/slot-gate.ts';
+import { HERE, RegionGate, SEVERAL_REGIONS } from '../../features/raft/data/region-gate.ts';
+import type { Args } from '../../resp/args.ts';
+import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import { GATE_BITS, GENERATION_BITS, PROCESS_BITS, STATE } from '../../storage/shard/shared-memory.ts';
+import type { Command, CommandTable } from '../api/command.ts';
+import { ERR } from '../api/errors.ts';
+import { REPLY_MODE } from '../api/reply-mode.ts';
+import { ASKING, type ServerContext, type Session } from '../api/session.ts';
+import { FLAG } from '../api/spec.ts';
+import { QUEUED_HEAP_BYTES, type Transaction } from '../api/transaction.ts';
+import type { PushHub } from '../pubsub/push-hub.ts';
+import { COUNTER } from '../stats/server-counters.ts';
+import type { BlockedClients } from './blocked-clients.ts';
+import { reportFailure } from './command-failures.ts';
+import { ANSWERED, CommandReplies, PARKED } from './command-replies.ts';
+import type { CommandTiming } from './command-timing.ts';
+import type { Evictor } from './evictor.ts';
+import { DONE, type Executor, GATE } from './executor.ts';
+import { ForwardedCommands } from './forwarded-commands.ts';
+import {
+  FEW_ARGUMENTS,
+  type GateFacts,
+  isPaused,
+  refuseByFlags,
+  refuseByForm,
+  refuseByState,
+  refuseToReplica,
+  refuseToSubscriber,
+  whileSlotWaits,
+} from './gate.ts';
+import { hasLongPayload } from './long-payloads.ts';
+import type { MemoryBudget } from './memory-budget.ts';
+import type { ClientPasts } from './modes/client-pasts.ts';
+import { refuseByMode, usesKeys } from './modes/session-modes.ts';
+import { feedMonitors } from './monitor-feed.ts';
+import { PausedCommands } from './paused-commands.ts';
+import { PipelineBatch } from './pipeline-batch.ts';
+import type { ReadyKeys } from './ready-keys.ts';
+import { decodeForward, decodeServed, encodeServed, MESSAGE } from './ring-messages.ts';
+import { RingTransport, type WorkerRings } from './ring-transport.ts';
+import { flagsWithScript } from './script-flags.ts';
+import { Scripts } from './scripts.ts';
+import { routeError, SEVERAL_SHARDS } from './shard-router.ts';
+import { Transactions } from './transactions.ts';
+import { WaitingCommands } from './waiting-commands.ts';
+import type { Watches } from './watches.ts';
+
+/** The command has to wait for the end of the script that runs on this thread; nothing was done. */
+export const LATER = 3;
+/** Between MULTI and EXEC: the command is not one of those that are queued. */
+const NOT_QUEUED = 2;
+
+const NOT_LEADER = 'CLUSTERDOWN This node does not lead the region';
+const CHANGES = COUNTER.changes;
+const QUEUE_FULL = 'OOM there is no room for another queued command';
+const COMMANDS_PROCESSED = COUNTER.commandsProcessed;
+const SINGLE_SHARD_COMMANDS = COUNTER.singleShardCommands;
+const OWNER_COMMANDS = COUNTER.ownerCommands;
+/** With maxmemory, a batch of a pipeline runs only if this much more would fit. */
+const BATCH_BYTES = 32 * 1024;
+
+/** The relay leaves the command to the dispatcher. */
+export const RUNS_HERE = 4;
+
+/** With Raft: brings commands to the leader (src/features/raft/proxy). */
+export interface Relay {
+  /** Sees each command first. Returns RUNS_HERE, or as `dispatch`; after ANSWERED the reply may come later. `bits`: the state word. */
+  take(session: Session, command: Command | null, args: Args, bits: number): number;
+  /** Takes a command that the region gate has not admitted after RUNS_HERE. */
+  retry(session: Session, command: Command, args: Args): number;
+}
+
+export interface DispatcherParts {
+  server: ServerContext;
+  watches: Watches;
+  pasts: ClientPasts;
+  blocked: BlockedClients;
+  executor: Executor;
+  facts: GateFacts;
+  evictor: Evictor;
+  rings: WorkerRings;
+  latchPriority: LatchPriority;
+  reply: ReplyWriter;
+  /** This thread's. */
+  counters: Float64Array;
+  timing: CommandTiming;
+  readyKeys: ReadyKeys;
+  /** By shard: the worker that owns it. It changes at run time. */
+  ownerOf: Int32Array;
+}
+
+export class Dispatcher {
+  /** With the setting `cross-shard ring`, commands of a single shard run on the worker that owns it. */
+  ringMode = false;
+  /** Null: Raft is off. */
+  readonly regionGate: RegionGate | null;
+  /** Both are null unless cluster mode is on. */
+  readonly slotGate: SlotGate | null;
+  private readonly lostSlots: LostSlots | null;
+  /** With Raft the worker that holds a reply must know what the command has read and written. The slot gate needs the session. */
+  private readonly mayForward: boolean;
+  /** Null: commands that this node cannot serve are refused. */
+  relay: Relay | null = null;
+  readonly scripts: Scripts;
+  readonly pipelineBatch: PipelineBatch;
+  private readonly server: ServerContext;
+  private readonly commands: CommandTable;
+  private readonly executor: Executor;
+  private readonly facts: GateFacts;
+  private readonly memory: MemoryBudget;
+  private readonly evictor: Evictor;
+  private readonly reply: ReplyWriter;
+  private readonly pushes: PushHub;
+  private readonly counters: Float64Array;
+  private readonly timing: CommandTiming;
+  /** By command id: calls until the next timed one (CommandTiming). */
+  private readonly untimedCalls: Int32Array;
+  readonly transactions: Transactions;
+  private readonly blocked: BlockedClients;
+  private readonly readyKeys: ReadyKeys;
+  readonly replies: CommandReplies;
+  readonly transport: RingTransport;
+  private readonly paused: PausedCommands;
+  private readonly forwarded: ForwardedCommands;
+  private readonly waiting: WaitingCommands;
+  /** By shard: the worker that owns it. */
+  private readonly ownerOf: Int32Array;
+  private isNotifying = false;
+  /** The generation of PROCESS.state when this thread read the users. */
+  generation = 0;
+
+  constructor(parts: DispatcherParts) {
+    const { server, executor, reply, counters, timing } = parts;
+    this.server = server;
+    this.commands = executor.commands;
+    this.executor = executor;
+    this.facts = parts.facts;
+    this.regionGate = server.raft === null ? null : new RegionGate(server.raft, executor);
+    const slotGate = (this.slotGate = server.slots === null ? null : new SlotGate(server.slots, executor));
+    this.lostSlots = slotGate === null ? null : new LostSlots(slotGate, parts);
+    this.mayForward = this.regionGate === null && slotGate === null;
+    this.memory = executor.memory;
+    this.evictor = parts.evictor;
+    this.reply = reply;
+    this.pushes = server.pushes;
+    this.counters = counters;
+    this.timing = timing;
+    this.untimedCalls = timing.countdown;
+    this.blocked = parts.blocked;
+    this.readyKeys = parts.readyKeys;
+    this.ownerOf = parts.ownerOf;
+    const transactions = (this.transactions = new Transactions(parts));
+    const { atomicBatch, modes } = transactions;
+    const scripts = (this.scripts = new Scripts({ ...parts, atomicBatch, modes, slotGate, runtime: server.scripting }));
+    transactions.scripts = scripts;
+    const replies = (this.replies = new CommandReplies({ server, reply, scripts, batch: executor.batch }));
+    const runAgain = (session: Session, command: Command, args: Args): void =>
+      this.waiting.add(session, command, args, session.tracks);
+    this.blocked.attach({ ...parts, replies, runAgain });
+    this.pipelineBatch = new PipelineBatch({ ...parts, replies, commandStats: server.commandStats, host: this });
+    const transport = (this.transport = new RingTransport(parts.rings));
+    this.paused = new PausedCommands(counters);
+    const { reads } = server.pushes;
+    const forwarded = (this.forwarded = new ForwardedCommands({ ...parts, transport, replies, reads }));
+    this.waiting = new WaitingCommands({
+      ...{ ...parts, transport, replies, forwarded, transactions, scripts, slotGate },
+      regionGate: this.regionGate,
+      dispatchAgain: this.dispatchAgain,
+    });
+  }
+
+  /** Runs a command. Returns ANSWERED, or PARKED. */
+  dispatch(session: Session, args: Args): number {
+    return this.dispatchCommand(session, this.commands.lookup(args), args);
+  }
+
+  /** The same where the command has been looked up. `command` null: it is unknown. */
+  dispatchCommand(session: Session, command: Command | null, args: Args): number {
+    const start = this.reply.pos;
+    const changes = this.counters[CHANGES];
+    try {
+      return this.checkAndRun(session, command, args);
+    } catch (error) {
+      // An error reply would deny a change that has begun or is done (rule "half a change ends the process").
+      if (this.counters[CHANGES] !== changes || heldByMe(this.executor.latching.latches) >= 0) throw error;
+      return this.answerFailure(session, command, error, start);
+    }
+  }
+
+  /** Answers a command that has thrown `error` without changing data. Its reply so far begins at `start`. */
+  private answerFailure(session: Session, command: Command | null, error: unknown, start: number): number {
+    const text = reportFailure(session, command, error);
+    this.executor.batch.written.takeBack(this.reply, start);
+    if (!session.parked && session.relayed?.isBusy !== true) return this.replies.refuse(session, command, text, start);
+    // Another thread or node may still answer, so the client could not tell which reply belongs to which command.
+    session.peer?.close();
+    return PARKED;
+  }
+
+  private checkAndRun(session: Session, command: Command | null, args: Args): number {
+    const reply = this.reply;
+    const start = reply.pos;
+    const bits = this.facts.stateBits();
+    if ((bits & GENERATION_BITS) !== this.generation) this.renew(bits);
+    if (this.relay !== null) {
+      const outcome = this.relay.take(session, command, args, bits);
+      if (outcome !== RUNS_HERE) return outcome;
+    }
+    let waitsForSlot = false;
+    if (this.slotGate !== null) {
+      const verdict = this.slotGate.arrive(session, command, args, bits);
+      if (verdict === REFUSED) return this.redirect(session, command!, args, start);
+      waitsForSlot = verdict !== RUNS;
+    }
+    // most commands pass these conditions; refuseByForm has them in full
+    if (
+      command === null ||
+      !command.isPlain ||
+      !session.authenticated ||
+      !session.user.isUnrestricted ||
+      session.multi !== null ||
+      args.count > FEW_ARGUMENTS ||
+      !command.arityFits(args.count)
+    ) {
+      const refusal = refuseByForm(session, command, args);
+      if (refusal !== null || command === null) return this.replies.refuse(session, command, refusal!, start);
+      if (session.multi !== null) {
+        const outcome = this.inMulti(session, command, args, bits, waitsForSlot);
+        if (outcome !== NOT_QUEUED) return outcome;
+      }
+      this.executor.ctx.session = session;
+    }
+    if (session.feed !== null) {
+      // the acknowledgements of a replica pass in every state, also during CLIENT PAUSE
+      session.lastCommand = command.id;
+      const refusal = refuseToReplica(command);
+      if (refusal !== null) return this.replies.refuse(session, command, refusal, start);
+    } else if ((bits & GATE_BITS) !== 0 || this.memory.isLimited) {
+      const region = this.admit(session, command, args, bits);
+      if (region !== HERE) return this.passOn(session, command, args, region, start);
+      this.evictor.makeRoomFor(command, args, session.db);
+      const refusal = refuseByState(command, this.facts, waitsForSlot ? whileSlotWaits(bits) : bits);
+      if (refusal !== null) return this.replies.refuse(session, command, refusal, start);
+      if (isPaused(command.flagBits, bits) && isPaused(this.flagsOf(command, args), bits)) {
+        this.paused.add(session, args, bits);
+        return PARKED;
+      }
+    }
+    const { hasMode } = session;
+    if (session.isSubscriber || hasMode) {
+      const refusal =
+        (session.isSubscriber ? refuseToSubscriber(session, command) : null) ?? refuseByMode(session, command);
+      if (refusal !== null) return this.replies.refuse(session, command, refusal, start);
+    }
+    this.counters[COMMANDS_PROCESSED]++;
+    session.lastCommand = command.id;
+    const began = --this.untimedCalls[command.id] < 0 ? this.timing.begin(command.id) : 0;
+    if (this.pushes.log.anyMonitor) feedMonitors(this.pushes.log, session, command, args);
+    if (waitsForSlot) return this.waitForSlot(session, command, args);
+    if (hasMode && usesKeys(command)) return this.runAsBatch(session, command, args, bits, began, start);
+    if (command.session !== null) {
+      if (command.isScript) return this.runAsBatch(session, command, args, bits, began, start);
+      command.session(session, args, reply);
+      if (session.tracking !== null && session.multi === null && !command.keepsCachingChoice)
+        session.tracking.caching = null;
+      if (session.blocked !== null) return PARKED;
+      if (began !== 0) this.timing.end(command, args, began, session);
+      if (session.parked) {
+        this.server.commandStats.called(command.id, 0, false);
+        return PARKED;
+      }
+      return this.replies.finish(session, command, start);
+    }
+    this.pushes.reads.begin(session, session.tracking !== null && this.takesTracks(session));
+    const shard = this.executor.router.route(command, args, session.db);
+    if (shard < SEVERAL_SHARDS) return this.replies.refuse(session, command, routeError(shard), start);
+    if (shard >= 0) this.countUse(session, shard, 1);
+    if (command.payloadArg !== 0 && hasLongPayload(command, args)) return this.wait(session, command, args);
+    if (shard >= 0 && this.isForwarded(shard) && !command.runsOnClientThread)
+      return this.forward(session, command, args, shard);
+    this.executor.gateBits = bits & PROCESS_BITS;
+    const outcome = this.executor.execute(command, args, reply, session.db, session.noTouch);
+    if (outcome === DONE) {
+      if (command.runsOnClientThread && (session.blocked !== null || session.isMovingKeys)) return PARKED;
+      if (began !== 0) this.timing.end(command, args, began, session);
+      return this.replies.finish(session, command, start);
+    }
+    if (outcome === GATE) return this.wait(session, command, args);
+    if (shard < 0 || this.ownerOf[shard] === this.transport.worker || command.runsOnClientThread)
+      return this.wait(session, command, args);
+    return this.forward(session, command, args, shard);
+  }
+
+  /** As RegionGate.admit. While the process starts, or a script of this thread runs, the other gate refuses. */
+  private admit(session: Session, command: Command, args: Args, bits: number): number {
+    if ((bits & (STATE.raft | STATE.loading)) !== STATE.raft || this.executor.ctx.inScript) return HERE;
+    return this.regionGate!.admit(session, command, args);
+  }
+
+  private passOn(session: Session, command: Command, args: Args, region: number, start: number): number {
+    if (region === SEVERAL_REGIONS) return this.replies.refuse(session, command, ERR.CROSS_REGION, start);
+    return this.relay?.retry(session, command, args) ?? this.replies.refuse(session, command, NOT_LEADER, start);
+  }
+
+  /** The slot gate has refused. Errors of form and rights come first: a stranger must not learn the addresses of the nodes. */
+  private redirect(session: Session, command: Command, args: Args, start: number): number {
+    const refusal = refuseByForm(session, command, args);
+    if (refusal !== null) return this.replies.refuse(session, command, refusal, start);
+    session.lastCommand = command.id;
+    return this.replies.redirect(session, command, this.slotGate!.error, start);
+  }
+
+  /** Requests in open or held slots run from WaitingCommands, which keeps their checks off the usual path. */
+  private waitForSlot(session: Session, command: Command, args: Args): typeof PARKED {
+    this.waiting.add(session, command, args, session.tracking !== null && this.takesTracks(session));
+    return PARKED;
+  }
+
+  /** Rights have changed: this thread learns them before it runs the next command. */
+  renew(bits: number): void {
+    this.server.users.sync();
+    this.generation = bits & GENERATION_BITS;
+  }
+
+  /** PipelineHost. */
+  admitsBatch(shard: number): boolean {
+    return !this.isForwarded(shard) && !this.pushes.log.anyMonitor && this.evictor.hasRoom(BATCH_BYTES);
+  }
+
+  /** Counts commands of one shard, for INFO and for the routing of connections. */
+  countUse(session: Session, shard: number, commands: number): void {
+    const owner = this.ownerOf[shard];
+    this.counters[SINGLE_SHARD_COMMANDS] += commands;
+    this.counters[OWNER_COMMANDS] += commands * +(owner === this.transport.worker);
+    session.traffic.note(owner, commands);
+  }
+
+  /** The same for the script or transaction that has just run. */
+  private countLastUse(session: Session): void {
+    const { held, heldCount } = this.executor.ctx;
+    if (heldCount === 1) this.countUse(session, held[0], 1);
+  }
+
+  private isForwarded(shard: number): boolean {
+    return this.ringMode && this.mayForward && this.ownerOf[shard] !== this.transport.worker;
+  }
+
+  /** Runs a command while a slow script runs on this thread. Only few commands may: the others get BUSY, or LATER. */
+  dispatchInScript(session: Session, args: Args): number {
+    const command = this.commands.lookup(args);
+    const mayRun = command !== null && (command.runsTransaction || (command.flagBits & FLAG.allow_busy) !== 0);
+    // EXEC and DISCARD need latches to end the watches
+    if (mayRun && (command.spec.duringScript !== true || session.watched.length > 0)) return LATER;
+    const { ctx } = this.executor;
+    const running = ctx.session;
+    const start = this.reply.pos;
+    try {
+      return this.checkAndRun(session, command, args);
+    } catch (error) {
+      // The latches that this thread holds are those of the script, and no command that runs now changes data.
+      return this.answerFailure(session, command, error, start);
+    } finally {
+      ctx.session = running;
+    }
+  }
+
+  /** The flags of a command; for a script, changed by its shebang line. */
+  private flagsOf(command: Command, args: Args): number {
+    return flagsWithScript(this.server.scripting, command, args);
+  }
+
+  /** Runs a script, or a command of a client with a mode. */
+  private runAsBatch(
+    session: Session,
+    command: Command,
+    args: Args,
+    bits: number,
+    began: number,
+    start: number,
+  ): number {
+    this.pushes.reads.begin(session, session.tracking !== null && this.takesTracks(session));
+    this.executor.gateBits = bits & PROCESS_BITS;
+    const runner = command.isScript ? this.scripts : this.transactions.modes;
+    if (runner.run(session, command, args, this.reply, false, false) !== DONE) return this.wait(session, command, args);
+    this.countLastUse(session);
+    if (began !== 0) this.timing.end(command, args, began, session);
+    return this.replies.finish(session, command, start);
+  }
+
+  /** Must the keys that the command reads be tracked? Uses up the client's CLIENT CACHING. */
+  private takesTracks(session: Session): boolean {
+    const { tracks } = session;
+    session.tracking!.caching = null;
+    return tracks;
+  }
+
+  /** A command behind MULTI, EXEC included. Returns NOT_QUEUED for a command that runs at once. */
+  private inMulti(session: Session, command: Command, args: Args, bits: number, waitsForSlot: boolean): number {
+    const transaction = session.multi!;
+    const start = this.reply.pos;
+    if ((bits & GATE_BITS) === 0 && !this.memory.isLimited && command.isPlain && command.run !== null) {
+      return this.queue(session, transaction, command, args, command.flagBits, start);
+    }
+    const region = command.runsTransaction ? this.admit(session, command, args, bits) : HERE;
+    if (region !== HERE) return this.passOn(session, command, args, region, start);
+    this.evictor.makeRoomFor(command, args, session.db);
+    const { duringMulti } = command.spec;
+    const flags = command.runsTransaction ? transaction.gateFlags(command) : this.flagsOf(command, args);
+    // a shutdown refuses only EXEC: a Raft follower still passes the transaction on to the leader
+    let state = command.runsTransaction ? bits : bits & ~STATE.shuttingDown;
+    if (waitsForSlot) state = whileSlotWaits(state);
+    const refusal = refuseByFlags(flags, this.facts, state);
+    if (refusal !== null) return this.replies.refuse(session, command, refusal, start);
+    if (isPaused(flags, bits)) {
+      this.paused.add(session, args, bits);
+      return PARKED;
+    }
+    if (command.runsTransaction) return this.exec(session, command, args, bits, waitsForSlot);
+    if (duringMulti === 'runs' || duringMulti === 'ends') return NOT_QUEUED;
+    session.lastCommand = command.id;
+    if (duringMulti === 'refused') {
+      this.counters[COMMANDS_PROCESSED]++;
+      this.reply.error(`ERR ${command.fullName.toUpperCase()} inside MULTI is not allowed`);
+      return this.replies.finish(session, command, start);
+    }
+    return this.queue(session, transaction, command, args, flags, start);
+  }
+
+  private queue(
+    session: Session,
+    multi: Transaction,
+    command: Command,
+    args: Args,
+    flags: number,
+    start: number,
+  ): number {
+    if (!session.heap.reserve(QUEUED_HEAP_BYTES)) return this.replies.refuse(session, command, QUEUE_FULL, start);
+    multi.reservedBytes += QUEUED_HEAP_BYTES;
+    session.lastCommand = command.id;
+    this.transactions.queue(session, multi, command, args, flags);
+    if (session.replyMode !== REPLY_MODE.on) this.replies.applyReplyMode(session, start);
+    return ANSWERED;
+  }
+
+  private exec(session: Session, command: Command, args: Args, bits: number, waitsForSlot: boolean): number {
+    const start = this.reply.pos;
+    this.counters[COMMANDS_PROCESSED]++;
+    session.lastCommand = command.id;
+    if (waitsForSlot) return this.waitForSlot(session, command, args);
+    const began = --this.untimedCalls[command.id] < 0 ? this.timing.begin(command.id) : 0;
+    this.executor.gateBits = bits & PROCESS_BITS;
+    this.pushes.reads.begin(session, session.tracks);
+    if (this.transactions.run(session, command, false, false) !== DONE) return this.wait(session, command, args);
+    this.countLastUse(session);
+    if (began !== 0) this.timing.end(command, args, began, session);
+    if (session.tracking !== null) session.tracking.caching = null;
+    if (this.pushes.log.anyMonitor) feedMonitors(this.pushes.log, session, command, args);
+    const outcome = this.replies.finish(session, command, start);
+    if (session.spliced === null) return outcome;
+    session.park();
+    return PARKED;
+  }
+
+  private wait(session: Session, command: Command, args: Args): typeof PARKED {
+    this.waiting.add(session, command, args);
+    return PARKED;
+  }
+
+  private forward(session: Session, command: Command, args: Args, shard: number): typeof PARKED {
+    if (!this.mayForward) return this.wait(session, command, args);
+    const owner = this.ownerOf[shard];
+    // it runs here if the shard has just moved to this worker, or if it is too long for a message
+    if (owner === this.transport.worker || !this.forwarded.forward(session, command, args, owner))
+      this.waiting.add(session, command, args);
+    return PARKED;
+  }
+
+  // ---- other workers
+
+  /** This worker owes the others nothing, and expects nothing from them. */
+  get isIdle(): boolean {
+    const { waiting, forwarded, blocked, readyKeys, transport } = this;
+    return waiting.isEmpty && forwarded.isEmpty && blocked.isEmpty && !readyKeys.isUnsettled && transport.isIdle;
+  }
+
+  /** At the end of a batch: sends messages and rings doorbells. */
+  publish(): void {
+    this.notifyServed();
+    if (this.readyKeys.isUnsettled) this.transport.pollAgain();
+    this.pushes.log.ringListeners();
+    this.pushes.busLog?.ringListeners();
+    this.server.replication.ringFeeders();
+    this.transport.publish();
+  }
+
+  /** Ends the waiting of the clients that were served. Those of this worker run their next commands at once, which can serve others. */
+  private notifyServed(): void {
+    const { outgoing } = this.blocked;
+    if (outgoing.length === 0 || this.isNotifying) return;
+    this.isNotifying = true;
+    for (let i = 0; i < outgoing.length; i++) {
+      const served = outgoing[i];
+      if (served.worker === this.transport.worker) this.blocked.deliver(served);
+      else this.transport.send(served.worker, MESSAGE.served, encodeServed(served));
+    }
+    outgoing.length = 0;
+    this.isNotifying = false;
+  }
+
+  /**
+   * Handles messages of other workers and retries commands that wait. Called when the doorbell rang. Returns true if there is more to do.
+   */
+  poll(): boolean {
+    this.transport.receive(this.onMessage);
+    if (!this.executor.ctx.inScript) this.lostSlots?.check();
+    this.waiting.retry();
+    this.paused.resume(this.facts.stateBits(), this.dispatchAgain);
+    this.publish();
+    return this.transport.hasMore();
+  }
+
+  private readonly onMessage = (kind: number, buf: Buffer, start: number, end: number): void => {
+    if (kind === MESSAGE.reply) this.forwarded.onReply(buf, start, end);
+    else if (kind === MESSAGE.served) this.blocked.deliver(decodeServed(this.transport.worker, buf, start, end));
+    else this.waiting.addForwarded(decodeForward(buf, start, end), this.transport.sender);
+  };
+
+  /** Runs a command that has waited, as if it had just arrived. The caller has cleared `session.parked`. */
+  readonly dispatchAgain = (session: Session, args: Args): void => {
+    const { reply } = this;
+    this.executor.clockMs = this.server.nowMs();
+    session.nowMs = this.server.monotonicMs();
+    const start = reply.mark();
+    const { resp, most } = reply;
+    reply.resp = session.resp;
+    reply.most = start + (session.peer?.outputRoom ?? 0);
+    if (session.asking === ASKING.now && session.multi === null) session.asking = ASKING.next;
+    const outcome = this.dispatch(session, args);
+    reply.resp = resp;
+    reply.most = most;
+    if (outcome === ANSWERED) this.replies.complete(session, start);
+    else if (session.blocked !== null) session.peer?.waits();
+  };
+}

@@ -1,0 +1,280 @@
+/**
+ * Evicts keys while the data exceeds maxmemory, or the keys of a memory rule exceed its limit. Runs before commands, without their latches.
+ *
+ *   sample some keys of a random shard (KeySampler) ──► delete the best candidate of all shards: DEL in the journal, event `evicted`
+ *
+ * Invariant 1: it only tries latches, and holds one at a time, for some microseconds. If they are busy, or after some time, the command goes
+ *              on, and a periodic task continues. The task leaves the processor to others in between: a thread that always runs is suspended
+ *              by the system at any moment, also while it holds a latch that others wait for.
+ * Invariant 2: large values and flushed databases are freed in steps. Until they are, no key is evicted and no write is rejected. A write
+ *              that would be rejected frees them itself, for as long as that takes.
+ */
+
+import type { Args } from '../../resp/args.ts';
+import { CHOICE, type EvictionPolicy } from '../../storage/keyspace/eviction-policy.ts';
+import { LIFE_EVENT } from '../../storage/keyspace/key-events.ts';
+import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
+import { INTEREST, LOADING_BITS, PROCESS, SHARD, STATE, WAIT_BITS } from '../../storage/shard/shared-memory.ts';
+import type { Command } from '../api/command.ts';
+import type { CommandContext } from '../api/command-context.ts';
+import type { MemoryRules } from '../api/memory-rules.ts';
+import { FLAG } from '../api/spec.ts';
+import { COUNTER } from '../stats/server-counters.ts';
+import type { Executor } from './executor.ts';
+import { KeySampler } from './key-sampler.ts';
+import type { MemoryBudget, MemoryLimit } from './memory-budget.ts';
+
+/** Evicting somewhat more than needed makes room for several commands. */
+const MOST_SPARE_BYTES = 1024;
+const SPARE_SHARE = 1024;
+/** Blocks freed between two checks of the used memory. */
+const STEPS = 64;
+/** Evictions until the latch is released for others, and the clock is read. */
+const EVICTIONS_PER_HOLD = 8;
+/** A write that needs memory of a busy shard tries its latch for this long. Then it runs, although the limit is exceeded. */
+const BUSY_TIMEOUT_MS = 10;
+
+// outcomes of an attempt to evict
+const EVICTED = 0;
+const BUSY = 1;
+const NOTHING = 2;
+/** There are keys to evict, but no sample had one yet. */
+const SEARCHING = 3;
+
+interface Eviction {
+  readonly limit: MemoryLimit;
+  readonly keys: KeySampler;
+}
+
+export class Evictor {
+  /** `replica-ignore-maxmemory no`. */
+  evictsOnReplica = false;
+  /** maxmemory-samples. */
+  samples = 5;
+  /** Milliseconds for which a command can be delayed. */
+  patienceMs = 0.5;
+  /** Memory is still to be freed: call `makeRoom` again in about a millisecond. */
+  isBehind = false;
+  private readonly executor: Executor;
+  private readonly ctx: CommandContext;
+  private readonly budget: MemoryBudget;
+  private readonly steadyMs: () => number;
+  private readonly noteMs: (ms: number) => void;
+  /** For maxmemory. */
+  private readonly general: Eviction;
+  private policy: EvictionPolicy | null = null;
+  /** For each memory rule. */
+  private byRule: readonly Eviction[] = [];
+  private rules: MemoryRules | null = null;
+  /** The shard whose latch is held, or -1. */
+  private latched = -1;
+
+  /** `noteMs`: gets the duration of each eviction cycle. */
+  constructor(executor: Executor, steadyMs: () => number, noteMs: (ms: number) => void) {
+    this.executor = executor;
+    this.ctx = executor.ctx;
+    this.budget = executor.memory;
+    this.general = { limit: executor.memory, keys: new KeySampler(this.ctx, null) };
+    this.steadyMs = steadyMs;
+    this.noteMs = noteMs;
+  }
+
+  /** Sets the policy of maxmemory, which is also that of rules without their own. */
+  setPolicy(policy: EvictionPolicy): void {
+    this.policy = policy;
+    this.budget.canEvict = policy.choice !== CHOICE.none;
+    this.general.keys.setPolicy(policy);
+    this.followRules(true);
+  }
+
+  /** `all`: the general policy has changed. */
+  private followRules(all: boolean): void {
+    const { ctx, budget } = this;
+    ctx.refreshRules();
+    const hasChanged = budget.rules.follow(ctx.memoryRules);
+    if (hasChanged) this.byRule = budget.rules.limits.map((limit) => ({ limit, keys: new KeySampler(ctx, limit) }));
+    this.rules = ctx.memoryRules;
+    if (!hasChanged && !all) return;
+    for (const [i, { keys, limit }] of this.byRule.entries()) {
+      keys.setPolicy(budget.rules.limits[i].policy ?? this.policy!);
+      limit.canEvict = keys.choice !== CHOICE.none;
+    }
+  }
+
+  /** As makeRoom, before a command of a client in database `db`. Commands that only read keys are not delayed. */
+  makeRoomFor(command: Command, args: Args, db: number): void {
+    if ((command.flagBits & FLAG.readonly) !== 0) return;
+    this.makeRoom();
+    if (!this.isBehind) return;
+    // The commands of a script or a transaction are checked under its latches, where it is too late to free memory.
+    const isBatch = command.isScript || command.runsTransaction;
+    if (!isBatch && (command.flagBits & FLAG.denyoom) === 0) return;
+    const { budget } = this;
+    this.freeWhile(
+      () =>
+        (!budget.canEvict && budget.isExceeded()) ||
+        (isBatch ? budget.rules.hasFullLimit() : budget.rules.fullLimit(command, args, db) !== null),
+    );
+  }
+
+  /** Evicts keys, if needed, until `bytes` more would fit. The caller holds no latch. */
+  makeRoom(bytes = 0): void {
+    this.isBehind = false;
+    const { budget, ctx } = this;
+    if (!budget.isLimited) return;
+    const idleBits = LOADING_BITS | WAIT_BITS | (this.evictsOnReplica ? 0 : STATE.replica);
+    // a script runs on this thread, and uses the context
+    if (ctx.inScript || (ctx.process![PROCESS.state] & idleBits) !== 0) return;
+    this.followRules(false);
+    for (const eviction of this.byRule) if (eviction.limit.isExceeded()) this.evictFor(eviction, 0);
+    if (budget.isExceeded(bytes)) this.evictFor(this.general, bytes);
+  }
+
+  private evictFor(eviction: Eviction, bytes: number): void {
+    const { limit, keys } = eviction;
+    limit.canEvict = keys.choice !== CHOICE.none;
+    if (!limit.canEvict && !this.ctx.spaces.some((ks) => ks.hasDropped)) return;
+    const began = this.steadyMs();
+    const spare = Math.min(MOST_SPARE_BYTES, limit.maxBytes / SPARE_SHARE);
+    this.evictUntil(eviction, bytes + spare, began + this.patienceMs);
+    this.leave();
+    this.noteMs(this.steadyMs() - began);
+  }
+
+  /** Is there room for `bytes` more, for any key? If needed after an eviction for maxmemory. */
+  hasRoom(bytes: number): boolean {
+    if (!this.budget.isLimited) return true;
+    if (!this.isBehind) this.makeRoom(bytes);
+    return !this.budget.isExceeded(bytes) && !this.budget.rules.isExceeded(bytes);
+  }
+
+  private evictUntil({ limit, keys }: Eviction, bytes: number, endMs: number): void {
+    for (let evictions = 1; limit.isExceeded(bytes); evictions++) {
+      let outcome = this.freeDropped();
+      const hasFreed = outcome === EVICTED;
+      if (outcome === NOTHING && limit.canEvict) outcome = this.evictOne(keys);
+      if (outcome === NOTHING) limit.canEvict = false;
+      if (outcome === NOTHING) return;
+      const isPause = hasFreed || evictions % EVICTIONS_PER_HOLD === 0;
+      if (isPause) this.leave();
+      if (outcome === BUSY || (isPause && this.steadyMs() > endMs)) {
+        this.isBehind = true;
+        return;
+      }
+    }
+  }
+
+  // ---- latches
+
+  private enter(shard: number): boolean {
+    if (this.latched === shard) return true;
+    this.leave();
+    const { ctx, executor } = this;
+    const latch = executor.latching.latches[shard];
+    if (!latch.tryAcquire()) return false;
+    // blocked clients must be served first
+    if ((ctx.headerWords[shard][SHARD.interest] & INTEREST.settling) !== 0) {
+      latch.release();
+      return false;
+    }
+    ctx.held[0] = shard;
+    ctx.heldCount = 1;
+    ctx.begin(ctx.args, ctx.reply, 0, executor.enterShards(), true);
+    // new rules may protect the keys that were sampled
+    if (ctx.memoryRules !== this.rules) {
+      latch.release();
+      return false;
+    }
+    ctx.writes = false;
+    this.latched = shard;
+    return true;
+  }
+
+  private leave(): void {
+    if (this.latched < 0) return;
+    this.ctx.stageEffects(null);
+    this.executor.publish();
+    this.executor.latching.latches[this.latched].release();
+    this.latched = -1;
+  }
+
+  // ---- freeing
+
+  /**
+   * Frees a part of the values that were deleted before. EVICTED: it has; BUSY: their shards are; NOTHING: there are none. Also during a snapshot: if their
+   * memory stayed in use until its end, all other keys would be evicted for it.
+   */
+  private freeDropped(): number {
+    let outcome = NOTHING;
+    for (const ks of this.ctx.spaces) {
+      if (!ks.hasDropped) continue;
+      outcome = BUSY;
+      if (!this.enter(ks.shard)) continue;
+      ks.freeDropped(STEPS);
+      return EVICTED;
+    }
+    return outcome;
+  }
+
+  /** Frees deleted values until `isFull` returns false or none is left. Other threads get the latches in between. */
+  private freeWhile(isFull: () => boolean): void {
+    let progressMs = this.steadyMs();
+    while (isFull()) {
+      const outcome = this.freeDropped();
+      this.leave();
+      if (outcome === EVICTED) progressMs = this.steadyMs();
+      else if (outcome === NOTHING || this.steadyMs() - progressMs > BUSY_TIMEOUT_MS) return;
+    }
+  }
+
+  private evictOne(keys: KeySampler): number {
+    const { pool } = keys;
+    const { rules } = this.budget;
+    // candidates from before would make old keys more likely
+    if (keys.choice === CHOICE.random) pool.clear();
+    let outcome = keys.needsSamples() ? this.sampleShards(keys) : EVICTED;
+    if (outcome === EVICTED) outcome = SEARCHING;
+    for (let candidate = pool.take(); candidate !== null; candidate = pool.take()) {
+      const { shard } = candidate;
+      if (!this.enter(shard)) {
+        outcome = BUSY;
+        continue;
+      }
+      if (!this.ctx.leads(shard)) continue;
+      const ks = this.ctx.spaces[shard];
+      const h = ks.find(candidate.db, candidate.hash, candidate.key, 0, candidate.keyBytes);
+      if (h === 0 || !keys.isAllowed(ks, candidate.db, h, rules) || keys.wasUsed(ks, h, candidate)) continue;
+      if (this.ctx.records.isBehind(shard, this.ctx.monotonicMs)) return BUSY;
+      this.remove(ks, candidate.db, h);
+      return EVICTED;
+    }
+    return outcome;
+  }
+
+  private remove(ks: Keyspace, db: number, h: number): void {
+    const { ctx } = this;
+    ks.key(h);
+    const record = ctx.recordOnEntry(ks, db, h, 2);
+    record.argText('DEL');
+    record.arg(ks.kBuf, ks.kStart, ks.kEnd);
+    ks.key(h);
+    ctx.signalKeyEvent(ks, db, ks.kBuf, ks.kStart, ks.kEnd, LIFE_EVENT.evicted);
+    ks.remove(db, h);
+    ctx.counters[COUNTER.evictedKeys]++;
+  }
+
+  /** Samples a random shard, or the next one that has candidates. NOTHING: no shard has any. */
+  private sampleShards(keys: KeySampler): number {
+    const { ctx, budget } = this;
+    const { shards } = ctx;
+    const first = ctx.random32() % shards;
+    let outcome = NOTHING;
+    for (let i = 0; i < shards; i++) {
+      const shard = (first + i) % shards;
+      if (!ctx.leads(shard)) continue;
+      if (!this.enter(shard)) outcome = BUSY;
+      else if (keys.sample(ctx.spaces[shard], this.samples, budget.rules)) return EVICTED;
+    }
+    return outcome;
+  }
+}

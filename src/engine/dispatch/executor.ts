@@ -1,0 +1,513 @@
+/**
+ * Runs data commands: takes the latches, sets the time, runs the handler, publishes the records.
+ *
+ *   execute ──► latches ──► is the state still the one that the gate saw? ──► runCommand ──► publish ──► release
+ *                                                      reserve memory, run the handler, signal keys, stage effects
+ *
+ * Every data command goes through `runCommand`: also those of pipelines (pipeline-batch.ts), of EXEC and scripts (atomic-batch.ts), and of
+ * blocked clients (ready-keys.ts).
+ *
+ * Invariant 1: `execute` returns with no latch held, also after an error of the handler.
+ * Invariant 2: if a handler fails after its first change, the shard is unusable and the process ends (rule "half a change ends the
+ *              process").
+ */
+
+import type { HalfSipHash } from '../../../native-free-shm/half-siphash.ts';
+import type { Args } from '../../resp/args.ts';
+import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import type { Journal } from '../../storage/journal/journal.ts';
+import { MAX_LATCHED_COPY_BYTES } from '../../storage/keyspace/entry.ts';
+import type { KeyUsage } from '../../storage/keyspace/key-usage.ts';
+import type { InterestTable } from '../../storage/shard/interest-table.ts';
+import type { ShardVersions } from '../../storage/shard/shard-versions.ts';
+import { INTEREST, PROCESS, SHARD, SHARD_F64, type ShardHeader } from '../../storage/shard/shared-memory.ts';
+import type { Command, CommandTable } from '../api/command.ts';
+import type { CommandContext } from '../api/command-context.ts';
+import { ERR, exceptionError } from '../api/errors.ts';
+import { KeyVersions } from '../api/key-versions.ts';
+import type { LargeValues } from '../api/large-values.ts';
+import { FLAG } from '../api/spec.ts';
+import type { Listener } from '../pubsub/push-listener.ts';
+import type { ReadTracking } from '../pubsub/read-tracking.ts';
+import { BatchEffects } from './batch-effects.ts';
+import { CommandLatches, type CommandLatchParts } from './command-latches.ts';
+import { noteWaits } from './durability-waits.ts';
+import { KeyLocks } from './key-locks.ts';
+import type { MemoryBudget } from './memory-budget.ts';
+import { VersionedCommands } from './modes/versioned-commands.ts';
+import { ShardRouter } from './shard-router.ts';
+import { ShardTime, TOLERANCE_MS } from './shard-time.ts';
+import { ShownKeys } from './shown-keys.ts';
+
+/** Outcomes of `execute`. */
+export const DONE = 0;
+/** A latch is busy, a key is locked, or a shard is ahead of the clock; nothing has happened. */
+export const BUSY = 1;
+/** The state of the server has changed since the gate; nothing has happened. */
+export const GATE = 2;
+
+// a constant of this module is an immediate in compiled code, a field of an imported object is not
+const NEWEST_MS = SHARD_F64.newestMs;
+const TOLERANCE = TOLERANCE_MS;
+const MAX_LATCHED_BYTES = MAX_LATCHED_COPY_BYTES;
+const DENY_OOM = FLAG.denyoom;
+const READONLY = FLAG.readonly;
+const SETTLING = INTEREST.settling;
+const OBSTACLES = INTEREST.settling | INTEREST.locks;
+const VERSIONING = PROCESS.versioning;
+
+/** Memory reserved for a write besides its arguments: growth of the table, a heap page, small results. */
+const SLACK_BYTES = 1 << 20;
+/** The largest of these blocks: a page of the table with its header. */
+const LARGEST_OWN_BLOCK_BYTES = 128 * 1024;
+/** Memory that commands with the flag `denyoom` leave to the others (EXPIRE, RENAME, LTRIM …). */
+const EMERGENCY_BYTES = 1 << 20;
+
+export interface ExecutorParts extends CommandLatchParts {
+  commands: CommandTable;
+  journals: readonly Journal[];
+  headers: readonly ShardHeader[];
+  /** Process words. */
+  process: Int32Array;
+  hasher: HalfSipHash;
+  interests: readonly InterestTable[];
+  versions: readonly ShardVersions[];
+  /** Shared with another executor whose commands are in the same batches. */
+  batch?: BatchEffects;
+  /** Shared with another executor. */
+  memory: MemoryBudget;
+  /** Rings this thread's doorbell when the journal has caught up. `stamps`: pairs of shard and position that must be synced soon. */
+  awaitJournal: (stamps?: readonly number[]) => void;
+  /** Reads the system clock, in unix ms. */
+  nowMs: () => number;
+  steadyMs: () => number;
+  /** Has this thread maintain the shards that are ahead of the clock, and then rings its doorbell. */
+  awaitShardTime?: () => void;
+  /** Ends the process; never returns. */
+  fail: (error: unknown) => never;
+}
+
+export class Executor {
+  readonly ctx: CommandContext;
+  readonly commands: CommandTable;
+  readonly router: ShardRouter;
+  readonly latching: CommandLatches;
+  readonly locks: KeyLocks;
+  readonly batch: BatchEffects;
+  readonly large: LargeValues;
+  readonly versioned: VersionedCommands;
+  readonly awaitJournal: (stamps?: readonly number[]) => void;
+  readonly f64s: readonly Float64Array[];
+  /** The state word when the command passed the gate. */
+  gateBits = 0;
+  /** Set for a request in an open slot: a further check under its latches. */
+  guard: (() => boolean) | null = null;
+  /** Clock of the batch. */
+  clockMs = 0;
+  readonly time: ShardTime;
+  /** Set by `enterShards`: a shard of the operation is ahead of the clock (shard-time.ts). */
+  isAhead = false;
+  readonly memory: MemoryBudget;
+  private readonly awaitShardTime: (() => void) | undefined;
+  private readonly journals: readonly Journal[];
+  private readonly shown: ShownKeys;
+  private readonly headers: readonly ShardHeader[];
+  private readonly stateWords: Int32Array;
+  private readonly fail: (error: unknown) => never;
+  /** The error if `reserve` returned false. */
+  private roomError: string = ERR.OOM;
+  private readonly usage: KeyUsage;
+
+  constructor(parts: ExecutorParts) {
+    const { ctx } = parts;
+    this.ctx = ctx;
+    this.commands = parts.commands;
+    this.router = new ShardRouter(ctx, parts.hasher);
+    this.latching = new CommandLatches(parts);
+    this.locks = new KeyLocks(ctx, this.router, parts.interests);
+    this.batch = parts.batch ?? new BatchEffects(parts.latches.length);
+    this.shown = new ShownKeys(ctx, parts.journals, this.router, this.batch);
+    ctx.versions = new KeyVersions(ctx, parts.versions, parts.process);
+    this.versioned = new VersionedCommands(this, ctx.versions);
+    this.memory = parts.memory;
+    this.usage = ctx.ks.usage;
+    this.large = ctx.large;
+    this.awaitJournal = parts.awaitJournal;
+    this.fail = parts.fail;
+    this.journals = parts.journals;
+    this.headers = parts.headers;
+    this.f64s = ctx.headerTimes = parts.headers.map((header) => header.f64);
+    this.time = new ShardTime(parts, this.f64s);
+    this.awaitShardTime = parts.awaitShardTime;
+    this.stateWords = ctx.process = parts.process;
+    ctx.headerWords = parts.headers.map((header) => header.i32);
+  }
+
+  // ---- a single command
+
+  /** Runs a routed data command. Returns DONE, BUSY or GATE. */
+  execute(command: Command, args: Args, reply: ReplyWriter, db: number, noTouch: boolean): number {
+    const { ctx, latching } = this;
+    if (command.isWrite) {
+      if (this.journalLags()) return BUSY;
+      if (this.hasLargeValues(command, args)) {
+        if (!latching.acquire()) return BUSY;
+        if (!this.copyLargeValues(command, args)) return GATE;
+      }
+    }
+    const isFree = ctx.heldCount === 1 && latching.latches[ctx.held[0]].tryAcquire();
+    return isFree || latching.acquire() ? this.runHeld(command, args, reply, db, noTouch) : BUSY;
+  }
+
+  /**
+   * As `execute`, for a command that waits: after BUSY this thread's doorbell rings when it should be tried again. `priority`: the command
+   * has waited so long that it requests priority for its latches. One command of a thread at a time may do so.
+   */
+  executeWaiting(
+    command: Command,
+    args: Args,
+    reply: ReplyWriter,
+    db: number,
+    noTouch: boolean,
+    priority: boolean,
+  ): number {
+    const { latching } = this;
+    if (command.isWrite) {
+      if (this.journalLags()) {
+        if (priority) latching.leavePriority();
+        this.awaitTakers();
+        return BUSY;
+      }
+      if (this.hasLargeValues(command, args)) {
+        if (!latching.acquireWaiting(priority)) return BUSY;
+        if (!this.copyLargeValues(command, args)) return GATE;
+      }
+    }
+    return latching.acquireWaiting(priority) ? this.runHeld(command, args, reply, db, noTouch) : BUSY;
+  }
+
+  /** Runs a command under its latches and releases them. */
+  private runHeld(command: Command, args: Args, reply: ReplyWriter, db: number, noTouch: boolean): number {
+    if (!this.checkState()) return GATE;
+    const { ctx, batch } = this;
+    const now = this.enterShards();
+    if (this.isAhead && this.waitsForTime(command.isWrite, now)) {
+      this.latching.release();
+      return BUSY;
+    }
+    ctx.begin(args, reply, db, now, noTouch);
+    if (ctx.rules !== null) this.touchRuled(command, args);
+    else for (let i = 0; i < ctx.heldCount; i++) this.touch(ctx.held[i]);
+    if ((ctx.listening & OBSTACLES) !== 0) {
+      if ((ctx.listening & SETTLING) !== 0) return this.giveWay();
+      if (this.locks.stopCommand(command, args)) {
+        this.latching.release();
+        return BUSY;
+      }
+    }
+    const start = reply.pos;
+    this.runCommand(command, args, reply);
+    if (this.publish()) batch.noteWrite(command, start);
+    this.latching.release();
+    if (this.large.active) this.finishLarge(reply, start, command);
+    return DONE;
+  }
+
+  // ---- the common path of all commands
+
+  /** After `ctx.begin`: the operation has latched this shard for commands, whose replies may have to wait for its journal. */
+  touch(shard: number): void {
+    this.batch.touch(shard, this.shown.atStart(shard));
+  }
+
+  /**
+   * Runs a command whose shards are latched, after `ctx.begin`: reserves memory, runs the handler, signals the keys that it has changed and
+   * read, and stages its effects. If the handler throws before its first change, the reply is an error.
+   */
+  runCommand(command: Command, args: Args, reply: ReplyWriter): void {
+    const { ctx, large } = this;
+    const start = reply.pos;
+    const signalled = ctx.modified.count;
+    const pinned = large.pinned;
+    const mutations = this.mutations();
+    const { changes } = ctx;
+    const additions = changes === null ? 0 : changes.additions;
+    if (this.isAhead && command.isWrite && this.time.appliesRecords) this.time.noteRecord(command, args);
+    try {
+      if ((ctx.writes = command.isWrite) && !this.reserve(command, args)) reply.error(this.roomError);
+      else if (this.stateWords[VERSIONING] !== 0) this.versioned.run(command, args, reply);
+      else command.run!(ctx, args, reply);
+      if (ctx.listening !== 0) this.signalUnsignalled(command, args, signalled);
+      if (ctx.reads !== null && ctx.reads.readerWorker >= 0) this.noteReads(command, args, ctx.reads);
+      if (changes !== null) this.shown.note(command, args, changes, additions);
+      ctx.stageEffects(command);
+    } catch (error) {
+      if (this.mutations() !== mutations || ctx.hasExplicitEffects) this.poison(error);
+      large.dropReplies(pinned);
+      this.answerFailure(error, reply, start, command);
+    }
+  }
+
+  /** Publishes the staged effects and notifies clients of changed keys. Returns false if there were none. */
+  publish(): boolean {
+    try {
+      return this.ctx.publish();
+    } catch (error) {
+      this.poison(error);
+    }
+  }
+
+  /** Changes whenever this thread changes the memory of a held shard. */
+  mutations(): number {
+    const { spaces, held, heldCount } = this.ctx;
+    let sum = spaces[held[0]].arena.mutations;
+    for (let i = 1; i < heldCount; i++) sum += spaces[held[i]].arena.mutations;
+    return sum;
+  }
+
+  /**
+   * Reserves memory for all arguments in each held shard, and room in the journal. Commands with the flag `denyoom` leave EMERGENCY_BYTES
+   * to the others; a command that only frees memory runs without a reservation. False: `roomError` has the error.
+   */
+  private reserve(command: Command, args: Args): boolean {
+    const ctx = this.ctx;
+    const frame = args.ends[args.count - 1] - args.starts[0];
+    const deniable = (command.flagBits & DENY_OOM) !== 0;
+    // long values that are copied or built already are in use, but belong to this command
+    if (
+      deniable &&
+      this.memory.maxBytes !== 0 &&
+      !ctx.inScript &&
+      !ctx.obeysMaster &&
+      ctx.build === null &&
+      this.memory.isRefusing(-this.large.privateBytes)
+    ) {
+      return this.refuse(ERR.OVER_MAXMEMORY);
+    }
+    if (deniable && ctx.memoryRules !== null && !ctx.inScript && !ctx.obeysMaster) {
+      const refusal = this.memory.rules.refusal(command, args, ctx.db);
+      if (refusal !== null) return this.refuse(refusal);
+    }
+    const own = frame - (ctx.build === null ? this.large.privateBytes : args.length(command.payloadArg));
+    const bytes = own + SLACK_BYTES + (deniable ? EMERGENCY_BYTES : 0);
+    const largest = own + LARGEST_OWN_BLOCK_BYTES;
+    for (let i = 0; i < ctx.heldCount; i++) {
+      const shard = ctx.held[i];
+      if (!ctx.spaces[shard].reserve(bytes, largest) && command.spec.freesOnly !== true) return this.refuse(ERR.OOM);
+      if (!ctx.records.hasRoom(shard, frame + SLACK_BYTES, ctx.isBatch)) return this.refuse(ERR.JOURNAL_FULL);
+    }
+    return true;
+  }
+
+  private refuse(why: string): false {
+    this.roomError = why;
+    return false;
+  }
+
+  /** A command failed after its first change: marks its shards as unusable and ends the process (rule "half a change ends the process"). */
+  poison(error: unknown): never {
+    const ctx = this.ctx;
+    // The caller of a replay ends the process with the name of the record. At this mark, the acceptor could do so first and without it.
+    if (!ctx.replaysRecords) for (let i = 0; i < ctx.heldCount; i++) this.headers[ctx.held[i]].i32[SHARD.poisoned] = 1;
+    this.fail(error);
+  }
+
+  private answerFailure(error: unknown, reply: ReplyWriter, start: number, command: Command): void {
+    reply.rewind(start);
+    reply.error(exceptionError(command.fullName, error));
+  }
+
+  // ---- notification of changed and read keys
+
+  /**
+   * If the command has changed data but signalled no key, signals all of its keys: clients that watch one of them must be notified.
+   * `before`: number of signalled keys before the command.
+   */
+  private signalUnsignalled(command: Command, args: Args, before: number): void {
+    const { ctx, router } = this;
+    if (ctx.dirty === 0 || ctx.modified.count !== before) return;
+    const keys = router.keysOf(command, args);
+    for (let i = 0; i < keys; i++) {
+      const arg = router.keyArgs[i];
+      ctx.signalKeyEvent(ctx.spaces[ctx.shardOfArg[arg]], ctx.db, args.buf, args.starts[arg], args.ends[arg], null);
+    }
+  }
+
+  /** Client-side caching: tracks the keys that the command has read (rule "one order for pushes", rule "durable before visible"). */
+  private noteReads(command: Command, args: Args, reads: ReadTracking): void {
+    if ((command.flagBits & READONLY) === 0) return;
+    const { ctx, router } = this;
+    const keys = router.keysOf(command, args);
+    for (let i = 0; i < keys; i++) {
+      const arg = router.keyArgs[i];
+      reads.note(ctx.shardOfArg[arg], ctx.hashes[arg], args.buf, args.starts[arg], args.ends[arg]);
+    }
+  }
+
+  /** As noteReads, for a command that this thread forwards to another worker. */
+  rememberReads(command: Command, args: Args, reads: ReadTracking, listener: Listener): void {
+    if ((command.flagBits & READONLY) === 0) return;
+    const { ctx, router } = this;
+    const keys = router.keysOf(command, args);
+    for (let i = 0; i < keys; i++) {
+      const arg = router.keyArgs[i];
+      reads.remember(listener, ctx.hashes[arg], args.buf, args.starts[arg], args.ends[arg]);
+    }
+  }
+
+  /**
+   * With durability rules, each key decides whether the reply waits for a sync (rule "durable before visible", rule "durability by key").
+   */
+  private touchRuled(command: Command, args: Args): void {
+    const { ctx, router, batch } = this;
+    for (let i = 0; i < ctx.heldCount; i++) batch.mark(ctx.held[i], this.shown.atStart(ctx.held[i]));
+    const keys = router.keysOf(command, args);
+    noteWaits(ctx, this.journals, command, args, router.keyArgs, keys, batch.waits);
+  }
+
+  // ---- time
+
+  /** Under the latches: returns the time of the command, which is never before the last one of its shards (rule "time per shard"). */
+  enterShards(): number {
+    const { f64s } = this;
+    const { held, heldCount } = this.ctx;
+    const { clockMs } = this;
+    let now = clockMs;
+    this.isAhead = false;
+    for (let i = 0; i < heldCount; i++) {
+      const newestMs = f64s[held[i]][NEWEST_MS];
+      if (Math.abs(newestMs - clockMs) > TOLERANCE && !this.isReplay) return this.enterByClock();
+      now = Math.max(now, newestMs);
+    }
+    this.enterAt(now);
+    return now;
+  }
+
+  /** A journal is replayed at time 0, whatever the clock shows. */
+  private get isReplay(): boolean {
+    return this.ctx.replaysRecords && !this.ctx.obeysMaster;
+  }
+
+  /** As enterShards, if a shard's time is far from the clock of the batch: the shard was idle, the batch is old, or the clock was set. */
+  private enterByClock(): number {
+    const { ctx, time } = this;
+    const now = time.advanceHeld();
+    this.clockMs = time.clockMs;
+    for (let i = 0; i < ctx.heldCount; i++) this.isAhead ||= time.isAhead(ctx.held[i]);
+    if (!this.isAhead) {
+      this.enterAt(now);
+      return now;
+    }
+    for (let i = 0; i < ctx.heldCount; i++) {
+      const shard = ctx.held[i];
+      // The old time must not spread to shards that follow the clock again.
+      if (time.isAhead(shard) && !time.appliesRecords) this.f64s[shard][NEWEST_MS] = now;
+      ctx.spaces[shard].clock = this.usageStamp();
+    }
+    return time.appliesRecords ? this.clockMs : now;
+  }
+
+  /**
+   * Must an operation wait whose shards are ahead of the clock, at the unix time `now`? A write must, because its deadlines would count from
+   * the old time. After true the caller releases the latches, and the doorbell will ring.
+   */
+  waitsForTime(writes: boolean, now: number): boolean {
+    if (this.time.appliesRecords || !(writes || this.time.hidesLiveKeys(now))) return false;
+    this.awaitShardTime?.();
+    return true;
+  }
+
+  /** Sets the time of the held shards. */
+  private enterAt(now: number): void {
+    const { ctx, f64s } = this;
+    const clock = this.usageStamp();
+    for (let i = 0; i < ctx.heldCount; i++) {
+      const shard = ctx.held[i];
+      f64s[shard][NEWEST_MS] = now;
+      ctx.spaces[shard].clock = clock;
+    }
+  }
+
+  /** Returns the usage bits of keys that are used now. */
+  usageStamp(): number {
+    const { usage } = this;
+    return usage.stampAt(usage.seconds);
+  }
+
+  // ---- what may have changed since the gate
+
+  /**
+   * Must writes wait for a journal? Yes if too much is not written yet (rule "nothing fails under a latch"), or not synced for too long
+   * (rule "written before the reply"). Tries to write first.
+   */
+  journalLags(): boolean {
+    const { held, heldCount, records } = this.ctx;
+    // a script without keys has no shard yet
+    if (heldCount === 0) return records.stream?.isBehind() === true;
+    for (let i = 0; i < heldCount; i++) {
+      if (!records.isBehind(held[i], this.ctx.monotonicMs)) continue;
+      records.catchUp(held[i]);
+      if (records.isBehind(held[i], this.ctx.monotonicMs)) return true;
+    }
+    return false;
+  }
+
+  /** After `journalLags`: has the doorbell rung when writes can go on. A replica that has caught up rings all workers unasked. */
+  awaitTakers(): void {
+    if (this.ctx.records.stream?.isBehind() !== true) this.awaitJournal();
+  }
+
+  /** Is the state still the one that the gate saw (rule "decide under the latch")? If not, releases the latches. */
+  checkState(): boolean {
+    if (this.isStateUnchanged() && (this.guard === null || this.guard())) return true;
+    this.latching.release();
+    return false;
+  }
+
+  isStateUnchanged(): boolean {
+    return this.stateWords[PROCESS.state] === this.gateBits;
+  }
+
+  /** Blocked clients must be served first in a held shard (rule "serve before release"): releases the latches. */
+  giveWay(): number {
+    this.latching.release();
+    return GATE;
+  }
+
+  // ---- values that are too long to copy under a latch
+
+  private hasLargeValues(command: Command, args: Args): boolean {
+    return (
+      command.firstValue !== 0 && args.ends[args.count - 1] - args.starts[0] > MAX_LATCHED_BYTES && !this.large.active
+    );
+  }
+
+  /**
+   * Allocates private blocks for long values under the latches, releases the latches, and copies the values. If memory is short, the
+   * command replies with the error later. False: as checkState.
+   */
+  private copyLargeValues(command: Command, args: Args): boolean {
+    if (!this.checkState()) return false;
+    const ctx = this.ctx;
+    const { first, step } = command.spec.storedValues!;
+    for (let arg = first; arg < args.count; arg += step) {
+      if (args.length(arg) > MAX_LATCHED_BYTES) {
+        const { arena } = ctx.spaces[command.oneKey ? ctx.held[0] : ctx.shardOfArg[arg - 1]];
+        if (!this.large.prepare(arena, args, arg)) break;
+      }
+      if (step === 0) break;
+    }
+    this.latching.release();
+    this.large.fill(args);
+    return true;
+  }
+
+  /** After the release: copies long values into the reply, and frees unused private blocks. */
+  finishLarge(reply: ReplyWriter, start: number, command: Command): void {
+    try {
+      this.large.finish(reply);
+    } catch (error) {
+      this.answerFailure(error, reply, start, command);
+    }
+  }
+}

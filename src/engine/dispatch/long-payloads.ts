@@ -1,0 +1,43 @@
+/** RESTORE with a long payload waits while its value is built, one step per attempt (src/storage/keyspace/payload-build.ts). */
+import { type CleanupSteps, type DeferredCleanup, latchFor } from '../../../native-free-shm/deferred-cleanup.ts';
+import type { Latch } from '../../../native-free-shm/latch.ts';
+import type { Args } from '../../resp/args.ts';
+import { LONG_PAYLOAD_BYTES, PayloadBuild } from '../../storage/keyspace/payload-build.ts';
+import { hasPayloadForm } from '../../storage/keyspace/rdb-payload.ts';
+import type { Command } from '../api/command.ts';
+import { BUSY, type Executor, GATE } from './executor.ts';
+
+export function hasLongPayload({ payloadArg }: Command, args: Args): boolean {
+  if (payloadArg === 0 || args.length(payloadArg) <= LONG_PAYLOAD_BYTES) return false;
+  return hasPayloadForm(args.buf, args.starts[payloadArg], args.ends[payloadArg]);
+}
+
+/** For a routed command that owns its arguments. */
+export function beginBuild({ ctx }: Executor, { payloadArg }: Command, args: Args): PayloadBuild {
+  const shard = ctx.held[0];
+  const payload = args.buf.subarray(args.starts[payloadArg], args.ends[payloadArg]);
+  return new PayloadBuild(ctx.spaces[shard], payload, (start, end) => ctx.records.prepare(shard, start, end));
+}
+
+/** For a routed command. BUSY, or GATE after a step: the command is tried again in the next event loop iteration. */
+export function continueBuild(executor: Executor, build: PayloadBuild, priority: boolean): number {
+  if (!executor.latching.acquireWaiting(priority)) return BUSY;
+  try {
+    build.step();
+  } catch (error) {
+    executor.poison(error);
+  }
+  executor.latching.release();
+  return GATE;
+}
+
+/** Frees the value if no key has it: the command was refused, or its client has gone. */
+export function endBuild({ latching }: Executor, build: PayloadBuild | null, cleanup: DeferredCleanup): void {
+  if (build?.hasValue) cleanup.addInUnit(dropBuild(build, latching.latches[build.ks.shard]));
+}
+
+function* dropBuild(build: PayloadBuild, latch: Latch): CleanupSteps {
+  while (!latchFor(latch)) yield false;
+  build.drop();
+  latch.release();
+}

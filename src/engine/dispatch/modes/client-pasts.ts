@@ -1,0 +1,129 @@
+/** The pasts that the clients of one thread read, and the copies of old values that they share room for. */
+import type { CleanupSteps, DeferredCleanup } from '../../../../native-free-shm/deferred-cleanup.ts';
+import { snapshotMemoryBound } from '../../../../native-free-shm/snapshot-memory-gauge.ts';
+import type { ShardAccess } from '../../../storage/shard/shard-access.ts';
+import { SHARD_F64 } from '../../../storage/shard/shared-memory.ts';
+import type { CommandContext } from '../../api/command-context.ts';
+import type { Past, PastOpener } from '../../api/past.ts';
+import type { Session } from '../../api/session.ts';
+import type { Executor } from '../executor.ts';
+import { ClientSnapshot } from './client-snapshot.ts';
+import { HistoryMoment } from './history-moment.ts';
+import { type CopyOwner, OldCopies } from './old-copies.ts';
+
+const BLOCKS_PER_STEP = 64;
+/** A private keyspace that has grown beyond this is given back to the system when no past is open. */
+const KEPT_BYTES = 16 * 2 ** 20;
+
+function servedShards(ctx: CommandContext): number[] {
+  return Array.from(ctx.held.subarray(0, ctx.heldCount)).filter((shard) => ctx.mayUse(shard));
+}
+
+export class ClientPasts implements PastOpener {
+  readonly access: ShardAccess;
+  readonly executor: Executor;
+  readonly cleanup: DeferredCleanup;
+  /** Has the commands that wait tried again. */
+  readonly wake: () => void;
+  private readonly open = new Set<Past>();
+  private oldCopies: OldCopies | null = null;
+  private limitBytes = 0;
+  private isFreeing = false;
+
+  constructor(access: ShardAccess, executor: Executor, cleanup: DeferredCleanup, wake: () => void) {
+    this.access = access;
+    this.executor = executor;
+    this.cleanup = cleanup;
+    this.wake = wake;
+  }
+
+  get count(): number {
+    return Math.max(...this.access.versions.map(({ blocks }) => blocks.readers));
+  }
+
+  get keptBytes(): number {
+    return this.access.versions.reduce((bytes, { blocks }) => bytes + blocks.neededBytes, 0);
+  }
+
+  /** While a past is open. */
+  get copies(): OldCopies {
+    return this.oldCopies!;
+  }
+
+  snapshot(ctx: CommandContext, session: Session): Past | null {
+    const shards = servedShards(ctx);
+    if (!shards.every((shard) => this.access.versions[shard].blocks.hasRoom())) return null;
+    this.prepare(ctx, session);
+    const past = new ClientSnapshot(this, shards, ctx.nowMs, this.limitBytes);
+    this.open.add(past);
+    return past;
+  }
+
+  history(ctx: CommandContext, session: Session, atMs: number): Past {
+    this.prepare(ctx, session);
+    // no later change may get this millisecond (rule "time per shard")
+    if (ctx.nowMs <= atMs)
+      for (const shard of servedShards(ctx)) this.access.headers[shard].f64[SHARD_F64.newestMs] = atMs + 1;
+    const past = new HistoryMoment(this, atMs);
+    this.open.add(past);
+    return past;
+  }
+
+  private prepare(ctx: CommandContext, { server }: Session): void {
+    // without address space for it, this command fails and not a later read
+    this.oldCopies ??= new OldCopies(this.access.spaces);
+    ctx.versions!.switchOn();
+    this.limitBytes = snapshotMemoryBound(server.settings.number('snapshot-memory'), this.access.liveBytes());
+  }
+
+  /** The end of Past.find for a key that has not changed. */
+  findUnchanged(ctx: CommandContext, shard: number, db: number, hash: number, key: Buffer): number {
+    const ks = (ctx.ks = ctx.spaces[shard]);
+    const h = ks.find(db, hash, key, 0, key.length);
+    return h === 0 || ctx.isExpired(ks, h) ? 0 : h;
+  }
+
+  /** The end of Past.find for a key that has changed. `entry`: of its copy, or 0. */
+  showCopy(ctx: CommandContext, shard: number, entry: number): number {
+    ctx.ks = entry === 0 ? ctx.spaces[shard] : this.copies.ks;
+    ctx.ks.clock = ctx.spaces[shard].clock;
+    return entry;
+  }
+
+  /** Between commands. */
+  trimCopies(): void {
+    if (this.oldCopies === null) return;
+    this.oldCopies.trim(this.limitBytes / this.access.owners.inService);
+    if (this.isFreeing || this.oldCopies.builder.values.objectsPending === 0) return;
+    this.isFreeing = true;
+    this.cleanup.addInUnit(this.freeDropped());
+  }
+
+  *freeDropped(): Generator<boolean, void> {
+    while (this.oldCopies?.builder.freeDropped(BLOCKS_PER_STEP)) yield true;
+    this.isFreeing = false;
+  }
+
+  /** A past has closed. */
+  forget(past: Past, owner: CopyOwner): void {
+    owner.isPreparing = false;
+    if (owner.copies.size > 0) this.cleanup.addInUnit(this.dropCopies(past, owner));
+    else this.open.delete(past);
+  }
+
+  private *dropCopies(past: Past, owner: CopyOwner): CleanupSteps {
+    for (const copy of owner.copies.values()) {
+      this.copies.drop(copy);
+      yield true;
+    }
+    this.open.delete(past);
+  }
+
+  /** Periodically: a snapshot that one shard has ended must end in the others, too. */
+  sweep(): void {
+    for (const past of this.open) if (past instanceof ClientSnapshot && past.hasEnded()) past.close();
+    if (this.open.size === 0 && (this.oldCopies?.builder.arena.committedBytes() ?? 0) > KEPT_BYTES)
+      this.oldCopies = null;
+    this.trimCopies();
+  }
+}

@@ -1,0 +1,193 @@
+/**
+ * CLIENT SNAPSHOT ON: a reader of the old block versions of every shard (native-free-shm/block-versions.ts).
+ *
+ *   the key has not changed ──► the handler reads it in its shard
+ *   it has changed ──► find its old entry ──► copy the value (value-copy.ts) ──► the handler reads the copy (old-copies.ts)
+ *
+ * Invariant 1: old blocks of a shard are read only after `hasEnded` was false under the same hold of its latch.
+ */
+
+import { VersionView } from '../../../../native-free-shm/block-versions.ts';
+import { type CleanupSteps, latchFor } from '../../../../native-free-shm/deferred-cleanup.ts';
+import { TableWalk } from '../../../../native-free-shm/table-walk.ts';
+import type { SlotOwners } from '../../../features/cluster/redirects/slot-view.ts';
+import { NoRoomForCopy, ValueCopy } from '../../../storage/keyspace/value-copy.ts';
+import { ViewedEntry } from '../../../storage/keyspace/viewed-entry.ts';
+import type { ShardVersions } from '../../../storage/shard/shard-versions.ts';
+import type { CommandContext } from '../../api/command-context.ts';
+import { type Past, PastError, type PastTable } from '../../api/past.ts';
+import type { ClientPasts } from './client-pasts.ts';
+import { CopyOwner } from './old-copies.ts';
+
+export const ENDED =
+  'SNAPSHOT The snapshot has ended: it needed more than snapshot-memory, or the data was loaded again';
+/** A value that needs more steps is copied between commands. */
+const STEPS_AT_ONCE = 8;
+const VERSIONS_PER_STEP = 64;
+
+export class ClientSnapshot implements Past {
+  readonly atMs: number;
+  readonly owner = new CopyOwner();
+  /** In cluster mode: the owners of the slots at its beginning. */
+  readonly slots: SlotOwners | undefined;
+  /** A large value is being copied, and the client's command waits. */
+  isCopying = false;
+  private readonly pasts: ClientPasts;
+  private readonly versions: readonly ShardVersions[];
+  private readonly epoch: number;
+  /** By shard. 0: none, because another Raft node serves the shard, or the snapshot has closed. */
+  private readonly readers: number[];
+  /** By shard and database: the root of the table. */
+  private readonly roots: Int32Array[];
+  private isClosed = false;
+
+  /** Under the latches of `shards`. */
+  constructor(pasts: ClientPasts, shards: readonly number[], atMs: number, limitBytes: number) {
+    const { versions, spaces } = pasts.access;
+    this.pasts = pasts;
+    this.atMs = atMs;
+    this.slots = pasts.executor.ctx.slots?.owners;
+    this.versions = versions;
+    this.epoch = Math.max(...versions.map((shard) => shard.lastEpoch)) + 1;
+    this.readers = versions.map(() => 0);
+    for (const shard of shards) this.readers[shard] = versions[shard].beginSnapshot(this.epoch, limitBytes);
+    this.roots = spaces.map((ks) => ks.roots.slice(0, ks.databases));
+  }
+
+  /** Exact for the shards whose latches are held. */
+  hasEnded(): boolean {
+    return this.isClosed || this.readers.some((reader, shard) => reader !== 0 && this.hasEndedIn(shard));
+  }
+
+  private hasEndedIn(shard: number): boolean {
+    return this.isClosed || this.readers[shard] === 0 || this.versions[shard].blocks.hasEnded(this.epoch);
+  }
+
+  private view(shard: number): VersionView {
+    if (this.hasEndedIn(shard)) throw new PastError(ENDED);
+    return new VersionView(this.versions[shard].blocks, this.epoch);
+  }
+
+  private isMarked(shard: number, hash: number): boolean {
+    return this.hasEndedIn(shard) || this.versions[shard].hasChanged(hash, this.epoch);
+  }
+
+  table(shard: number, db: number): PastTable {
+    const walk = new TableWalk(this.view(shard));
+    walk.start(this.roots[shard][db]);
+    return { walk, keys: new ViewedEntry(this.view(shard)) };
+  }
+
+  hasChanged(ctx: CommandContext, shard: number, db: number, hash: number, key: Buffer): boolean {
+    if (this.isMarked(shard, hash)) return true;
+    const ks = ctx.spaces[shard];
+    const h = ks.find(db, hash, key, 0, key.length);
+    return ks.unexpiredParts(h, this.atMs) !== ks.unexpiredParts(h, ctx.nowMs);
+  }
+
+  find(ctx: CommandContext, shard: number, db: number, hash: number, key: Buffer): number {
+    const { pasts } = this;
+    if (!this.isMarked(shard, hash) || pasts.executor.versioned.writable.has(hash))
+      return pasts.findUnchanged(ctx, shard, db, hash, key);
+    const copy = this.beginCopy(shard, db, hash, key);
+    if (copy !== null) while (!this.step(copy, db, key));
+    if (this.isClosed) throw new PastError(ENDED);
+    return pasts.showCopy(ctx, shard, pasts.copies.find(this.owner, db, key));
+  }
+
+  /** Before a command that names the key. False: its value is large, and the command must wait while `isCopying`. */
+  prepare(shard: number, db: number, hash: number, key: Buffer): boolean {
+    if (this.hasEndedIn(shard) || !this.isMarked(shard, hash)) return true;
+    const copy = this.beginCopy(shard, db, hash, key);
+    if (copy === null) return true;
+    for (let i = 0; i < STEPS_AT_ONCE; i++) if (this.step(copy, db, key)) return true;
+    this.isCopying = this.owner.isPreparing = true;
+    this.pasts.cleanup.addInUnit(this.copyRest(copy, shard, db, Buffer.from(key)));
+    return false;
+  }
+
+  /** Null: there is a copy already, or the key did not exist. */
+  private beginCopy(shard: number, db: number, hash: number, key: Buffer): ValueCopy | null {
+    const { copies } = this.pasts;
+    if (copies.find(this.owner, db, key) !== 0) return null;
+    const { walk, keys } = this.table(shard, db);
+    walk.onlyBucket(walk.bucketOf(hash));
+    for (let h = walk.next(); h !== 0; h = walk.next()) {
+      keys.entry(h);
+      if (key.compare(keys.keyBuf, keys.keyStart, keys.keyEnd) !== 0) continue;
+      return keys.isExpiredAt(this.atMs) ? null : new ValueCopy(this.view(shard), h, copies.builder);
+    }
+    return null;
+  }
+
+  /** Copies a piece, and calls `release` as soon as it needs the latch no more. True: the copy is complete, or the snapshot has ended. */
+  private step(copy: ValueCopy, db: number, key: Buffer, release?: () => void): boolean {
+    try {
+      try {
+        copy.read();
+      } finally {
+        release?.();
+      }
+      copy.build();
+      if (copy.isRead) this.pasts.copies.add(this.owner, db, key, copy.value);
+      return copy.isRead;
+    } catch (error) {
+      // a RangeError: no buffer of that size
+      if (!(error instanceof NoRoomForCopy || error instanceof RangeError)) throw error;
+      copy.drop();
+      this.close();
+      return true;
+    }
+  }
+
+  private *copyRest(copy: ValueCopy, shard: number, db: number, key: Buffer): CleanupSteps {
+    const { pasts } = this;
+    const latch = pasts.access.latches[shard];
+    const release = (): void => latch.release();
+    pasts.trimCopies();
+    yield* pasts.freeDropped();
+    for (;;) {
+      while (!latchFor(latch)) yield false;
+      if (this.hasEndedIn(shard)) {
+        release();
+        copy.drop();
+        break;
+      }
+      if (this.step(copy, db, key, release)) break;
+      yield true;
+    }
+    this.isCopying = false;
+    pasts.wake();
+  }
+
+  close(): void {
+    if (this.isClosed) return;
+    this.isClosed = true;
+    const { access, cleanup } = this.pasts;
+    for (const [shard, latch] of access.latches.entries()) {
+      // if this thread holds the latch, a command may be reading old blocks
+      const isFree = latch.tryAcquire();
+      const isDone = isFree && !this.endIn(shard);
+      if (isFree) latch.release();
+      if (!isDone) cleanup.addInUnit(this.endLater(shard));
+    }
+    this.pasts.forget(this, this.owner);
+  }
+
+  /** True: there are more old versions to free. */
+  private endIn(shard: number): boolean {
+    const { blocks } = this.versions[shard];
+    if (this.readers[shard] !== 0 && !blocks.hasEnded(this.epoch)) blocks.end(this.readers[shard]);
+    this.readers[shard] = 0;
+    return blocks.collect(VERSIONS_PER_STEP);
+  }
+
+  private *endLater(shard: number): CleanupSteps {
+    const latch = this.pasts.access.latches[shard];
+    for (let hasMore = true; hasMore; yield true) {
+      while (!latchFor(latch)) yield false;
+      hasMore = this.endIn(shard);
+      latch.release();
+    }
+  }
+}

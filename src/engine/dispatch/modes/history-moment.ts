@@ -1,0 +1,71 @@
+/** CLIENT SNAPSHOT AT: reads keys in their histories (src/engine/api/key-history.ts). It keeps nothing in the shards. */
+
+import { TYPE_NAMES, TYPE_STRING } from '../../../storage/keyspace/entry.ts';
+import { isPayload, PAYLOAD_TAIL_BYTES, payloadType } from '../../../storage/keyspace/rdb-payload.ts';
+import { RdbValueReader, READ } from '../../../storage/keyspace/rdb-value-reader.ts';
+import type { LooseValue } from '../../../storage/keyspace/value-copy.ts';
+import { SHARD_F64 } from '../../../storage/shard/shared-memory.ts';
+import { RdbReader } from '../../../storage/types/rdb-reader.ts';
+import type { CommandContext } from '../../api/command-context.ts';
+import { NO_KEY, type OldValue, valueInHistory } from '../../api/key-history.ts';
+import { type Past, PastError } from '../../api/past.ts';
+import type { ClientPasts } from './client-pasts.ts';
+import { CopyOwner } from './old-copies.ts';
+
+const NO_RULE = 'NOHISTORY No history-rule matches the key';
+const TOO_EARLY = 'NOHISTORY The history of the key does not reach back to that time';
+const NO_VALUE = 'NOHISTORY The value that the key had at that time was not kept';
+const NO_LISTS = 'NOHISTORY Keys cannot be listed or counted after CLIENT SNAPSHOT AT';
+
+export class HistoryMoment implements Past {
+  readonly atMs: number;
+  private readonly pasts: ClientPasts;
+  private readonly owner = new CopyOwner();
+
+  constructor(pasts: ClientPasts, atMs: number) {
+    this.pasts = pasts;
+    this.atMs = atMs;
+  }
+
+  find(ctx: CommandContext, shard: number, db: number, hash: number, key: Buffer): number {
+    const { pasts, owner } = this;
+    const { rules } = ctx.versions!;
+    if (rules === null || rules.keepMs(db, key, 0, key.length) === 0) throw new PastError(NO_RULE);
+    const { f64 } = pasts.access.headers[shard];
+    const nowMs = f64[SHARD_F64.newestMs];
+    if (!rules.reaches(db, key, this.atMs, nowMs, f64[SHARD_F64.setBackToMs])) throw new PastError(TOO_EARLY);
+    const old = valueInHistory(ctx, ctx.spaces[shard], db, key, this.atMs);
+    if (old === null) return pasts.findUnchanged(ctx, shard, db, hash, key);
+    if (old.type === NO_KEY.type || (old.expires >= 0 && old.expires <= this.atMs))
+      return pasts.showCopy(ctx, shard, 0);
+    const { copies } = pasts;
+    const entry = copies.find(owner, db, key) || copies.add(owner, db, key, this.restore(old, ctx.spaces[shard].clock));
+    return pasts.showCopy(ctx, shard, entry);
+  }
+
+  /** Clients can write to a history, so its entries are checked as RESTORE checks them. */
+  private restore(old: OldValue, clock: number): LooseValue {
+    const bytes = Buffer.from(old.value, 'latin1');
+    const facts = { deadline: Math.max(old.expires, -1), clock, isRaw: false };
+    if (old.type === TYPE_NAMES[TYPE_STRING]) return { ...facts, type: TYPE_STRING, text: bytes, root: 0, encoding: 0 };
+    if (!isPayload(bytes, 0, bytes.length)) throw new PastError(NO_VALUE);
+    const reader = new RdbValueReader(this.pasts.copies.builder);
+    reader.keepsForm = true;
+    const from = new RdbReader(bytes, 1, bytes.length - PAYLOAD_TAIL_BYTES);
+    if (reader.read(payloadType(bytes, 0, bytes.length), from) !== READ.ok || reader.root === 0)
+      throw new PastError(NO_VALUE);
+    return { ...facts, type: reader.type, text: null, root: reader.root, encoding: reader.encoding };
+  }
+
+  table(): never {
+    throw new PastError(NO_LISTS);
+  }
+
+  hasChanged(): boolean {
+    return true;
+  }
+
+  close(): void {
+    this.pasts.forget(this, this.owner);
+  }
+}

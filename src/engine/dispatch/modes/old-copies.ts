@@ -1,0 +1,117 @@
+/**
+ * Copies of old values, in a keyspace of one thread, where the ordinary handlers read them. It is a cache: a copy can be made again while
+ * its past is open.
+ *
+ * Invariant 1: no copy is dropped while a command runs, and no large one while a command of its past waits.
+ */
+import { Arena, createArenaMemory } from '../../../../native-free-shm/arena.ts';
+import { hashOfHandle } from '../../../../native-free-shm/copy-on-write-store.ts';
+import { Keyspace, rootsBytes } from '../../../storage/keyspace/keyspace.ts';
+import { type LooseValue, needRoom } from '../../../storage/keyspace/value-copy.ts';
+
+/** Copies below LARGE_BYTES are made again quickly, so they get little room. */
+const LARGE_BYTES = 16 * 1024;
+const SMALL_COPIES_BYTES = 2 * 2 ** 20;
+/** What a copy takes on the JavaScript heap. */
+const OVERHEAD_BYTES = 256;
+const MEMORY_SAMPLES = 16;
+
+/** The copies of one past. */
+export class CopyOwner {
+  /** By database and key. */
+  readonly copies = new Map<string, Copy>();
+  /** A command waits until all its copies are there. */
+  isPreparing = false;
+}
+
+interface Copy {
+  readonly owner: CopyOwner;
+  readonly name: string;
+  readonly entry: number;
+  readonly bytes: number;
+}
+
+/** Copies, the least recently used first. */
+interface Shelf {
+  readonly copies: Set<Copy>;
+  bytes: number;
+}
+
+const nameOf = (db: number, key: Buffer): string => `${db} ${key.toString('latin1')}`;
+
+export class OldCopies {
+  /** Handlers read this one. */
+  readonly ks: Keyspace;
+  /** The same memory with other registers: a copy can be made while a handler reads another. */
+  readonly builder: Keyspace;
+  private readonly small: Shelf = { copies: new Set(), bytes: 0 };
+  private readonly large: Shelf = { copies: new Set(), bytes: 0 };
+  private made = 0;
+
+  constructor(spaces: readonly Keyspace[]) {
+    const { arena, hasher, values, usage } = spaces[0];
+    const memory = createArenaMemory(arena.roomBytes());
+    const roots = new SharedArrayBuffer(rootsBytes(1));
+    const attach = () => new Keyspace(spaces.length, new Arena(memory), roots, 1, hasher, values.limits, usage);
+    this.ks = attach();
+    this.builder = attach();
+  }
+
+  private shelfOf(copy: Copy): Shelf {
+    return copy.bytes < LARGE_BYTES ? this.small : this.large;
+  }
+
+  /** The entry in `ks`, or 0. */
+  find(owner: CopyOwner, db: number, key: Buffer): number {
+    const copy = owner.copies.get(nameOf(db, key));
+    if (copy === undefined) return 0;
+    const { copies } = this.shelfOf(copy);
+    copies.delete(copy);
+    copies.add(copy);
+    return copy.entry;
+  }
+
+  /** Takes over a value of `builder`. Returns its entry. */
+  add(owner: CopyOwner, db: number, key: Buffer, value: LooseValue): number {
+    const { builder } = this;
+    const { type, text, root, encoding, deadline } = value;
+    needRoom(builder, key.length + (text?.length ?? 0));
+    // several copies can have the same key, so each gets a hash of its own
+    const hash = hashOfHandle(++this.made);
+    const entry =
+      text === null
+        ? builder.createStructure(0, hash, key, 0, key.length, type, root, encoding, deadline, 0)
+        : builder.setString(0, hash, key, 0, key.length, text, 0, text.length, deadline, 0, value.isRaw);
+    builder.setClock(entry, value.clock);
+    const copy = {
+      owner,
+      name: nameOf(db, key),
+      entry,
+      bytes: builder.memoryOf(entry, MEMORY_SAMPLES) + OVERHEAD_BYTES,
+    };
+    owner.copies.set(copy.name, copy);
+    this.shelfOf(copy).copies.add(copy);
+    this.shelfOf(copy).bytes += copy.bytes;
+    return entry;
+  }
+
+  drop(copy: Copy): void {
+    copy.owner.copies.delete(copy.name);
+    this.shelfOf(copy).copies.delete(copy);
+    this.shelfOf(copy).bytes -= copy.bytes;
+    this.builder.remove(0, copy.entry);
+  }
+
+  /** Drops copies beyond the limit. The last one stays, so a client can scan a value of any size. */
+  trim(limitBytes: number): void {
+    this.trimShelf(this.small, SMALL_COPIES_BYTES);
+    this.trimShelf(this.large, limitBytes);
+  }
+
+  private trimShelf(shelf: Shelf, limitBytes: number): void {
+    for (const copy of shelf.copies) {
+      if (shelf.bytes <= limitBytes || shelf.copies.size === 1) return;
+      if (!copy.owner.isPreparing) this.drop(copy);
+    }
+  }
+}

@@ -1,0 +1,132 @@
+/**
+ * One request under CLIENT ONCE, and the record of its session: a string with a deadline in database `session-db`.
+ *
+ *   <number> <digest of the request> <protocol> <reply>
+ *
+ * Invariant 1: the record is read and written under the latches of the request, and is part of its transaction. So every copy of the data
+ *              has both the effects and the reply, or neither.
+ */
+import { createHash } from 'node:crypto';
+import type { Args } from '../../../resp/args.ts';
+import { isOneReply } from '../../../resp/reply-end.ts';
+import type { ReplyWriter } from '../../../resp/reply-writer.ts';
+import { TYPE_STRING } from '../../../storage/keyspace/entry.ts';
+import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
+import { sessionKey } from '../../../storage/keyspace/own-keys.ts';
+import type { Command } from '../../api/command.ts';
+import type { CommandContext } from '../../api/command-context.ts';
+import { ERR } from '../../api/errors.ts';
+import { mayWriteSomeKey } from '../../api/permission.ts';
+import type { Session } from '../../api/session.ts';
+import { scriptSha } from '../../scripting/script-sha.ts';
+
+const NO_SESSION = 'NOSESSION The session has lapsed or never began. A session begins with number 1';
+const OLD_NUMBER = 'OLDSEQ The session has run a request with a higher number';
+const OTHER_REQUEST = 'ERR The session has run another request with this number';
+const OTHER_PROTOCOL = 'NOREPLY The request has run, and its reply is kept in the other protocol';
+const REPLY_NOT_KEPT = Buffer.from('-NOREPLY The request has run, but its reply was not kept\r\n');
+const ONLY_READS = 'NOPERM CLIENT ONCE stores a key, and this user may write none';
+const FOREIGN_VALUE = 'ERR The key of the session has a value that CLIENT ONCE has not written';
+
+const HEAD = /^(\d+) (\S+) ([23]) (?=.)/;
+const MOST_HEAD_BYTES = 64;
+/** A reply is copied under the latches. */
+const MOST_REPLY_BYTES = 1 << 20;
+/** Room besides the record: growth of the table and of the heap of deadlines. */
+const SLACK_BYTES = 512 * 1024;
+
+export class OnceRecord {
+  readonly ks: Keyspace;
+  private readonly ctx: CommandContext;
+  private readonly session: Session;
+  private readonly number: number;
+  private readonly db: number;
+  readonly key: Buffer;
+  private readonly hash: number;
+  private readonly digest: string;
+  /** Of the record that this request replaces. */
+  private oldBytes = 0;
+
+  /** `request`: its commands. Needs no latch. */
+  constructor(ctx: CommandContext, session: Session, request: Iterable<[Command, Args]>) {
+    const key = (this.key = sessionKey(session.onceName, session.user.name));
+    this.ctx = ctx;
+    this.session = session;
+    this.number = session.onceNumber;
+    this.ks = ctx.spaces[ctx.shardOfKey(key, 0, key.length)];
+    // in a cluster the record moves with its slot
+    this.db = ctx.slots !== null ? 0 : Math.min(session.server.settings.number('session-db'), this.ks.databases - 1);
+    this.hash = this.ks.hasher.hash(key, 0, key.length);
+    this.digest = digestOf(session.db, request);
+  }
+
+  private find(): number {
+    return this.ks.find(this.db, this.hash, this.key, 0, this.key.length);
+  }
+
+  /** The stored reply or an error; null: the request must run. `isFull`: maxmemory allows no new session. */
+  answer(resp: number, isFull: boolean): Buffer | string | null {
+    const { ks, number } = this;
+    if (!mayWriteSomeKey(this.session)) return ONLY_READS;
+    const h = this.find();
+    if (h === 0 || this.ctx.isExpired(ks, h)) {
+      if (number !== 1) return NO_SESSION;
+      return isFull ? ERR.OVER_MAXMEMORY : this.refuseWithoutRoom();
+    }
+    if (ks.typeOf(h) !== TYPE_STRING) return FOREIGN_VALUE;
+    ks.value(h);
+    const stored = ks.vBuf.subarray(ks.vStart, ks.vEnd);
+    this.oldBytes = stored.length;
+    const head = HEAD.exec(stored.toString('latin1', 0, MOST_HEAD_BYTES));
+    if (head === null) return FOREIGN_VALUE;
+    if (number > Number(head[1])) return this.refuseWithoutRoom();
+    if (number < Number(head[1])) return OLD_NUMBER;
+    if (head[2] !== this.digest) return OTHER_REQUEST;
+    if (Number(head[3]) !== resp) return OTHER_PROTOCOL;
+    const reply = stored.subarray(head[0].length);
+    return isOneReply(reply, resp) ? reply : REPLY_NOT_KEPT;
+  }
+
+  private hasRoom(bytes: number): boolean {
+    return this.ks.reserve(bytes + SLACK_BYTES) && this.ctx.records.hasRoom(this.ks.shard, bytes + SLACK_BYTES, true);
+  }
+
+  /** The commands of the request leave enough room for a record without a reply. */
+  private refuseWithoutRoom(): string | null {
+    return this.hasRoom(SLACK_BYTES) ? null : ERR.OOM;
+  }
+
+  /** After the request. Its reply begins at `start`. Returns by how many bytes the record has grown. */
+  store(reply: ReplyWriter, start: number, mayKeep: boolean, mostGrowth: number): number {
+    const { ctx, ks, db, key } = this;
+    const bytes = reply.pos - start + ctx.large.pinnedBytes;
+    const fits = mayKeep && bytes <= Math.min(MOST_REPLY_BYTES, this.oldBytes + mostGrowth) && this.hasRoom(bytes);
+    if (fits && ctx.large.active) ctx.large.finish(reply);
+    const isKept = fits && !reply.isCut;
+    const head = Buffer.from(`${this.number} ${this.digest} ${reply.resp} `);
+    const value = Buffer.concat([head, isKept ? reply.buf.subarray(start, reply.pos) : REPLY_NOT_KEPT]);
+    const deadline = ctx.nowMs + this.session.server.settings.number('session-timeout') * 1000;
+    const h = ks.setString(db, this.hash, key, 0, key.length, value, 0, value.length, deadline, this.find());
+    const record = ctx.recordOnEntry(ks, db, h, 5);
+    record.argText('SET');
+    record.arg(key, 0, key.length);
+    record.arg(value, 0, value.length);
+    record.argText('PXAT');
+    record.argNumber(deadline);
+    ctx.signalKeyEvent(ks, db, key, 0, key.length, null);
+    return value.length - this.oldBytes;
+  }
+}
+
+/** EVAL counts as EVALSHA: clients change between them when a server does not know a script. */
+function digestOf(db: number, request: Iterable<[Command, Args]>): string {
+  const hash = createHash('sha1').update(String(db));
+  for (const [{ fullName }, args] of request) {
+    const bytesOf = (i: number): Buffer => args.buf.subarray(args.starts[i], args.ends[i]);
+    const sha =
+      fullName === 'eval' ? scriptSha(bytesOf(1)) : fullName === 'evalsha' ? args.textPrefix(1).toLowerCase() : null;
+    hash.update(`*${sha ?? fullName}`);
+    for (let i = sha === null ? 1 : 2; i < args.count; i++) hash.update(`$${args.length(i)} `).update(bytesOf(i));
+  }
+  return hash.digest('base64url');
+}

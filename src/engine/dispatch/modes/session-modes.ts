@@ -1,0 +1,262 @@
+/**
+ * Requests of a client with CLIENT ONCE or CLIENT SNAPSHOT. A request is a command, a script or EXEC, and runs as an atomic batch:
+ *
+ *   collect its shards ──► latch ──► answers? a stored reply, a conflict, an error ──► it runs ──► finish ──► AtomicBatch.end
+ *
+ * Invariant 1: a request that waits, or a script that starts again, has changed nothing here.
+ */
+
+import { Args } from '../../../resp/args.ts';
+import { parseInteger } from '../../../resp/numbers.ts';
+import type { ReplyWriter } from '../../../resp/reply-writer.ts';
+import type { Command } from '../../api/command.ts';
+import type { CommandContext } from '../../api/command-context.ts';
+import { BAD_ONCE, type Session } from '../../api/session.ts';
+import { FLAG } from '../../api/spec.ts';
+import type { AtomicBatch } from '../atomic-batch.ts';
+import { BUSY, DONE, type Executor } from '../executor.ts';
+import { type GateFacts, isPaused, refuseByFlags } from '../gate.ts';
+import { flagsWithScript } from '../script-flags.ts';
+import { routeError, SEVERAL_SHARDS } from '../shard-router.ts';
+import type { ClientPasts } from './client-pasts.ts';
+import { ClientSnapshot, ENDED } from './client-snapshot.ts';
+import { OnceRecord } from './once-record.ts';
+import { hasUnnamedKeys, ONLY_IN_EXEC, UNNAMED_KEYS } from './versioned-commands.ts';
+
+const NO_WRITE = 'ERR CLIENT ONCE must be followed by a write command, a script or a transaction';
+const AFTER_BAD_ONCE = 'ERR The request has not run, because CLIENT ONCE has failed';
+const HISTORY_IS_FIXED = 'SNAPSHOT A connection cannot write after CLIENT SNAPSHOT AT';
+const NO_TRACKING = 'SNAPSHOT A connection with CLIENT TRACKING cannot read a snapshot';
+
+/** Over maxmemory, the stored replies of one worker may grow this much, so that clients can still empty their queues. */
+const SPARE_BYTES = 2 * 2 ** 20;
+
+type KeyVisitor = (shard: number, db: number, hash: number, key: Buffer, isWritten: boolean) => boolean;
+
+/** The error for a command that cannot follow CLIENT ONCE, or null. */
+export function refuseByMode(session: Session, command: Command): string | null {
+  if (session.onceNumber === 0 || command.spec.duringMulti !== undefined) return null;
+  return command.isScript || (command.isWrite && command.run !== null) ? null : NO_WRITE;
+}
+
+/** Is it a single command that reads or writes keys? */
+export function usesKeys(command: Command): boolean {
+  return command.run !== null && (command.flagBits & (FLAG.write | FLAG.readonly)) !== 0;
+}
+
+export class SessionModes {
+  private readonly executor: Executor;
+  private readonly ctx: CommandContext;
+  private readonly atomicBatch: AtomicBatch;
+  private readonly facts: GateFacts;
+  private readonly pasts: ClientPasts;
+  private spareBytes = SPARE_BYTES;
+  // the running request
+  private session!: Session;
+  private command!: Command;
+  /** Null for EXEC. */
+  private args: Args | null = null;
+  private once: OnceRecord | null = null;
+  /** It is an EXEC that writes, which is the end of its snapshot. */
+  private commits = false;
+
+  constructor(parts: { executor: Executor; atomicBatch: AtomicBatch; facts: GateFacts; pasts: ClientPasts }) {
+    this.executor = parts.executor;
+    this.ctx = parts.executor.ctx;
+    this.atomicBatch = parts.atomicBatch;
+    this.facts = parts.facts;
+    this.pasts = parts.pasts;
+  }
+
+  /** As Transactions.run, for a command with `usesKeys`. */
+  run(session: Session, command: Command, args: Args, reply: ReplyWriter, waits: boolean, priority: boolean): number {
+    const { atomicBatch, executor, ctx } = this;
+    const shard = executor.router.route(command, args, session.db);
+    if (shard < SEVERAL_SHARDS) {
+      reply.error(routeError(shard));
+      return DONE;
+    }
+    atomicBatch.beginCollecting();
+    for (let i = 0; i < ctx.heldCount; i++) atomicBatch.collectShard(ctx.held[i]);
+    this.begin(session, command, args);
+    const outcome = this.latchCollected(reply, command.isWrite, waits, priority);
+    if (outcome !== DONE) return outcome;
+    const mark = reply.pos;
+    ctx.session = session;
+    if (!this.answers(reply)) {
+      if (atomicBatch.runNested(command, args, reply, session.db, session.noTouch) !== DONE) {
+        // SCAN chooses its shards by the number of keys, which has just changed
+        atomicBatch.releaseLatches();
+        return this.run(session, command, args, reply, waits, priority);
+      }
+      this.finish(reply, mark);
+    }
+    if (atomicBatch.end(reply, command, mark) && !command.handsOut) executor.batch.written.add(mark);
+    return DONE;
+  }
+
+  /** After the shards of the request are collected. */
+  begin(session: Session, command: Command, args: Args | null): void {
+    this.session = session;
+    this.command = command;
+    this.args = args;
+    this.commits = args === null && session.past !== null && this.commands().some((one) => this.mayWrite(...one));
+    this.once = session.onceNumber > 0 ? new OnceRecord(this.ctx, session, this.commands()) : null;
+    if (this.once !== null) this.atomicBatch.collectShard(this.once.ks.shard);
+  }
+
+  /** As AtomicBatch.latchCollected. Also BUSY while a large old value is copied. */
+  latchCollected(reply: ReplyWriter, writes: boolean, waits: boolean, priority: boolean): number {
+    const { atomicBatch, executor, once } = this;
+    const snapshot = this.session.past instanceof ClientSnapshot ? this.session.past : null;
+    // the record is a write, also if the request only reads
+    if (snapshot?.isCopying || (once !== null && isPaused(FLAG.write, executor.gateBits))) {
+      if (priority) executor.latching.leavePriority();
+      return BUSY;
+    }
+    this.pasts.trimCopies();
+    const outcome = atomicBatch.latchCollected(reply, writes || once !== null, waits, priority);
+    if (outcome === DONE && atomicBatch.hasLocks && this.needsLockedKey()) return atomicBatch.waitForLocks();
+    if (outcome !== DONE || snapshot === null || this.prepare(snapshot)) return outcome;
+    atomicBatch.releaseLatches();
+    return BUSY;
+  }
+
+  /** EXEC and scripts check their own keys. */
+  private needsLockedKey(): boolean {
+    const { once, args, executor } = this;
+    if (once !== null && executor.locks.isLocked(once.key, 0, once.key.length)) return true;
+    return args !== null && executor.locks.stopCommand(this.command, args);
+  }
+
+  private prepare(snapshot: ClientSnapshot): boolean {
+    const isReady = this.everyKey(
+      (shard, db, hash, key, isWritten) => isWritten || snapshot.prepare(shard, db, hash, key),
+    );
+    snapshot.owner.isPreparing = !isReady;
+    return isReady;
+  }
+
+  /** Under the latches. True: the request must not run, and has its reply. */
+  answers(reply: ReplyWriter): boolean {
+    const { session, executor } = this;
+    const answer = this.answerOnce(reply.resp) ?? this.refuseInPast();
+    if (answer === null) {
+      executor.versioned.past = session.past;
+      executor.versioned.writable.clear();
+      return false;
+    }
+    if (typeof answer === 'string') reply.error(answer);
+    else reply.raw(answer, 0, answer.length);
+    this.showAllChanges();
+    return true;
+  }
+
+  /** The reply tells of changes that its commands have not made (rule "durable before visible"). */
+  private showAllChanges(): void {
+    const { latched, latchedCount } = this.atomicBatch;
+    for (let i = 0; i < latchedCount; i++) this.executor.batch.touch(latched[i]);
+  }
+
+  private answerOnce(resp: number): Buffer | string | null {
+    const { once, facts, session } = this;
+    if (once === null) return session.onceNumber === BAD_ONCE ? AFTER_BAD_ONCE : null;
+    const refusal = refuseByFlags(FLAG.write | FLAG.allow_busy, facts, facts.stateBits());
+    return refusal ?? once.answer(resp, facts.overMemory());
+  }
+
+  private refuseInPast(): string | null {
+    const { past, tracking } = this.session;
+    if (past === null) return null;
+    // a cache would keep an old value whose invalidation has passed
+    if (tracking !== null) return NO_TRACKING;
+    if (!(past instanceof ClientSnapshot)) return this.commits || this.command.isWrite ? HISTORY_IS_FIXED : null;
+    if (this.command.isWrite) return ONLY_IN_EXEC;
+    if (!this.commits) return past.hasEnded() ? ENDED : null;
+    return this.commands().some(([command, args]) => command.isWrite && hasUnnamedKeys(command, args))
+      ? UNNAMED_KEYS
+      : null;
+  }
+
+  /** For EXEC, after `answers`: has a key that it writes changed since the snapshot? The first committer wins. */
+  hasConflict(): boolean {
+    if (!this.commits) return false;
+    const snapshot = this.session.past as ClientSnapshot;
+    const { writable } = this.executor.versioned;
+    const isFirst: KeyVisitor = (shard, db, hash, key, isWritten) => {
+      if (!isWritten) return true;
+      writable.add(hash);
+      return !snapshot.hasChanged(this.ctx, shard, db, hash, key);
+    };
+    if (!snapshot.hasEnded() && this.everyKey(isFirst)) return false;
+    this.showAllChanges();
+    return true;
+  }
+
+  /** After the request, whose reply begins at `mark`. `isWhole`: no part of it comes later from another thread. */
+  finish(reply: ReplyWriter, mark: number, isWhole = true): void {
+    const { once, executor } = this;
+    this.args = null;
+    if (once === null) return;
+    // a user who may read all keys must not find the reply of CONFIG GET in one
+    const hasSecrets = this.session.multi?.commands.some(({ flagBits }) => (flagBits & FLAG.admin) !== 0);
+    if (!this.facts.overMemory()) this.spareBytes = SPARE_BYTES;
+    try {
+      this.spareBytes -= once.store(reply, mark, isWhole && !hasSecrets, Math.max(this.spareBytes, 0));
+    } catch (error) {
+      executor.poison(error);
+    }
+    executor.batch.touch(once.ks.shard);
+  }
+
+  /** After EXEC has released its latches. */
+  endTransaction(): void {
+    if (this.commits) this.session.closePast();
+  }
+
+  // ---- the commands and keys of the request
+
+  private *commands(): Generator<[Command, Args]> {
+    if (this.args !== null) return yield [this.command, this.args];
+    const transaction = this.session.multi!;
+    const args = new Args(8);
+    let at = 0;
+    for (const command of transaction.commands) {
+      at = transaction.load(at, args);
+      yield [command, args];
+    }
+  }
+
+  private mayWrite(command: Command, args: Args): boolean {
+    if (!command.isScript) return command.isWrite;
+    return (
+      this.args === null && (flagsWithScript(this.session.server.scripting, command, args) & FLAG.may_replicate) !== 0
+    );
+  }
+
+  /** Visits the keys that the request names, until `visit` returns false. Their shards are latched. */
+  private everyKey(visit: KeyVisitor): boolean {
+    const { router } = this.executor;
+    let { db } = this.session;
+    for (const [command, args] of this.commands()) {
+      if (command.fullName === 'select') db = this.selected(args) ?? db;
+      const keys = command.isScript || usesKeys(command) ? router.keysOf(command, args) : 0;
+      const isWritten = this.mayWrite(command, args);
+      for (let i = 0; i < keys; i++) {
+        const arg = router.keyArgs[i];
+        const shard = router.locateAhead(args, arg);
+        args.located = 0;
+        // a command with a key that is too long has no latches, and fails
+        if (shard < 0 || !this.atomicBatch.holds(shard)) continue;
+        if (!visit(shard, db, args.keyHash, args.buf.subarray(args.starts[arg], args.ends[arg]), isWritten))
+          return false;
+      }
+    }
+    return true;
+  }
+
+  private selected(args: Args): number | null {
+    const db = parseInteger(args.buf, args.starts[1], args.ends[1]);
+    return db >= 0 && db < this.ctx.spaces[0].databases ? db : null;
+  }
+}

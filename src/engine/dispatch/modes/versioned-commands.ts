@@ -1,0 +1,146 @@
+/**
+ * Runs handlers once versions are in use: notes the keys that a command changes, and lets it read the past of its connection. One object
+ * per executor. Runs under the latches.
+ */
+
+import type { Args } from '../../../resp/args.ts';
+import type { ReplyWriter } from '../../../resp/reply-writer.ts';
+import type { Command } from '../../api/command.ts';
+import type { CommandContext } from '../../api/command-context.ts';
+import { keysWithSpecs } from '../../api/command-keys.ts';
+import type { HistoryEntry } from '../../api/key-history.ts';
+import type { KeyVersions } from '../../api/key-versions.ts';
+import { type Past, PastError } from '../../api/past.ts';
+import { FLAG, type KeySpec } from '../../api/spec.ts';
+import type { Executor } from '../executor.ts';
+
+export const ONLY_IN_EXEC = 'SNAPSHOT A connection with a snapshot writes only in MULTI ... EXEC';
+export const UNNAMED_KEYS = 'SNAPSHOT A write on a snapshot must name all its keys';
+const UNDECLARED_KEY = 'SNAPSHOT A script on a snapshot must declare the keys that it writes';
+
+const isOnlyRead = (spec: KeySpec): boolean => spec.flags.includes('RO');
+
+export class VersionedCommands {
+  /** What the commands of the running atomic batch read; null: the present. */
+  past: Past | null = null;
+  /** Hashes of the keys that the batch may write. They have not changed since `past`, so it reads them in the present. */
+  readonly writable = new Set<number>();
+  private readonly executor: Executor;
+  private readonly ctx: CommandContext;
+  private readonly versions: KeyVersions;
+
+  constructor(executor: Executor, versions: KeyVersions) {
+    this.executor = executor;
+    this.ctx = executor.ctx;
+    this.versions = versions;
+  }
+
+  run(command: Command, args: Args, reply: ReplyWriter): void {
+    const { ctx, past } = this;
+    if (command.isWrite) {
+      const refusal = past === null ? null : this.refuseWrite(command, args);
+      return refusal === null ? this.write(command, args, reply) : reply.error(refusal);
+    }
+    if (past !== null && (command.flagBits & FLAG.readonly) !== 0 && !this.isWritable(command, args))
+      return this.readPast(past, command, args, reply);
+    command.run!(ctx, args, reply);
+    if (ctx.dirty > 0) this.noteKeys(this.executor.router.keysOf(command, args));
+  }
+
+  private write(command: Command, args: Args, reply: ReplyWriter): void {
+    const { ctx, executor, versions } = this;
+    const keys = this.writtenKeys(command, args);
+    const entries = versions.writesHistory ? this.historyEntries(command, args, keys) : null;
+    const mutations = executor.mutations();
+    command.run!(ctx, args, reply);
+    const isRecorded = ctx.dirty > 0 || ctx.hasExplicitEffects;
+    // some changes have no record, such as the time when a consumer was last seen
+    if (isRecorded || executor.mutations() !== mutations) this.noteKeys(keys);
+    if (isRecorded && entries !== null) for (const entry of entries) versions.keep(entry);
+  }
+
+  /** As ShardRouter.keysOf, without the keys that the command only reads. */
+  private writtenKeys(command: Command, args: Args): number {
+    const { router } = this.executor;
+    if (command.oneKey) {
+      router.keyArgs[0] = command.firstKey;
+      return 1;
+    }
+    const keys = router.keysOf(command, args);
+    if (keys <= 1 || !command.spec.keys.some(isOnlyRead)) return keys;
+    let count = 0;
+    for (const { at, spec } of keysWithSpecs(command, args)!) if (!isOnlyRead(spec)) router.keyArgs[count++] = at;
+    return count;
+  }
+
+  /** The first `keys` key arguments have changed. A command without keys may have changed any. */
+  private noteKeys(keys: number): void {
+    const { ctx } = this;
+    const { shards } = this.versions;
+    if (keys <= 0) for (let i = 0; i < ctx.heldCount; i++) shards[ctx.held[i]].noteAllKeys();
+    for (let i = 0; i < keys; i++) {
+      const arg = this.executor.router.keyArgs[i];
+      // the command of a blocked client runs with only some of its shards
+      if (ctx.holds(ctx.shardOfArg[arg])) shards[ctx.shardOfArg[arg]].noteKey(ctx.hashes[arg]);
+    }
+  }
+
+  private historyEntries(command: Command, args: Args, keys: number): HistoryEntry[] {
+    const { ctx } = this;
+    const { otherDatabase } = command.spec;
+    const entries: HistoryEntry[] = [];
+    for (let i = 0; i < keys; i++) {
+      const arg = this.executor.router.keyArgs[i];
+      if (!ctx.holds(ctx.shardOfArg[arg])) continue;
+      const ks = ctx.spaces[ctx.shardOfArg[arg]];
+      const other = otherDatabase?.key === arg ? otherDatabase.number(args) : -1;
+      for (const db of other >= 0 && other < ks.databases ? [ctx.db, other] : [ctx.db]) {
+        const entry = this.versions.entryFor(ks, db, ctx.hashes[arg], args.buf, args.starts[arg], args.ends[arg]);
+        if (entry !== null) entries.push(entry);
+      }
+    }
+    return entries;
+  }
+
+  // ---- on a snapshot
+
+  private isWritable(command: Command, args: Args): boolean {
+    if (this.writable.size === 0 || hasUnnamedKeys(command, args)) return false;
+    const { router } = this.executor;
+    const keys = router.keysOf(command, args);
+    for (let i = 0; i < keys; i++) if (!this.writable.has(this.ctx.hashes[router.keyArgs[i]])) return false;
+    return true;
+  }
+
+  /** Only commands of scripts are refused here: the others were checked before the batch began. */
+  private refuseWrite(command: Command, args: Args): string | null {
+    if (!this.ctx.inScript || this.isWritable(command, args)) return null;
+    if (this.ctx.session!.multi === null) return ONLY_IN_EXEC;
+    return hasUnnamedKeys(command, args) ? UNNAMED_KEYS : UNDECLARED_KEY;
+  }
+
+  private readPast(past: Past, command: Command, args: Args, reply: ReplyWriter): void {
+    const { ctx } = this;
+    const { nowMs } = ctx;
+    const start = reply.pos;
+    const { pinned } = ctx.large;
+    ctx.past = past;
+    ctx.nowMs = past.atMs;
+    try {
+      (command.spec.runInPast ?? command.run!)(ctx, args, reply);
+    } catch (error) {
+      if (!(error instanceof PastError)) throw error;
+      ctx.large.dropReplies(pinned);
+      reply.rewind(start);
+      reply.error(error.message);
+    } finally {
+      ctx.past = null;
+      ctx.nowMs = nowMs;
+      ctx.ks = ctx.spaces[ctx.held[0]];
+    }
+  }
+}
+
+export function hasUnnamedKeys({ spec }: Command, args: Args): boolean {
+  return spec.keys.length === 0 || (spec.readsUnnamedKeys?.(args) ?? null) !== null;
+}

@@ -1,0 +1,115 @@
+/**
+ * Notifies clients of changed keys: WATCH, blocked clients, then subscribers and client-side caches. Runs under the latches of the
+ * operation, after its effects are published, and never blocks.
+ */
+
+import { type KeyEvent, LIFE_EVENT } from '../../storage/keyspace/key-events.ts';
+import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
+import type { InterestTable } from '../../storage/shard/interest-table.ts';
+import { INTEREST, NOTIFY, SHARD } from '../../storage/shard/shared-memory.ts';
+import type { CommandContext } from '../api/command-context.ts';
+import type { ChangeListeners } from '../api/modified-keys.ts';
+import { changesValue } from '../pubsub/change-pushes.ts';
+import type { PushHub } from '../pubsub/push-hub.ts';
+import type { LocalDeadlines } from './local-deadlines.ts';
+import type { ReadyKeys } from './ready-keys.ts';
+
+const NO_KEY = Buffer.alloc(0);
+/** Marks the end of a whole database. Clients never see this event. */
+const FLUSHED: KeyEvent = { name: 'flushed', classBit: 0, index: -1 };
+
+export class ModificationNotifier implements ChangeListeners {
+  private readonly tables: readonly InterestTable[];
+  private readonly pushes: PushHub;
+  private readonly readyKeys: ReadyKeys;
+  private readonly localDeadlines: LocalDeadlines;
+  /** The operation has emptied databases. */
+  private flushed = false;
+
+  /** `tables`: by shard. */
+  constructor(tables: readonly InterestTable[], pushes: PushHub, readyKeys: ReadyKeys, localDeadlines: LocalDeadlines) {
+    this.localDeadlines = localDeadlines;
+    this.tables = tables;
+    this.pushes = pushes;
+    this.readyKeys = readyKeys;
+  }
+
+  flushing(ctx: CommandContext, ks: Keyspace, db: number): void {
+    if (this.watchesIn(ctx, ks.shard)) this.tables[ks.shard].flushing(db);
+    this.pushes.changes.forgetShard(ks.shard);
+    const { anyTracking } = this.pushes.changes;
+    if (waitersIn(ctx, ks.shard) && this.readyKeys.flushing(ks.shard, db)) noteReady(ctx, ks, db);
+    if (this.flushed || !anyTracking) return;
+    this.flushed = true;
+    // without a modified key `touched` would not be called
+    ctx.signalKeyEvent(ks, db, NO_KEY, 0, 0, FLUSHED);
+  }
+
+  swapping(ctx: CommandContext, ks: Keyspace, a: number, b: number): void {
+    if (this.watchesIn(ctx, ks.shard)) this.tables[ks.shard].swapping(a, b, ctx.nowMs);
+    if (!waitersIn(ctx, ks.shard)) return;
+    if (this.readyKeys.swapping(ks.shard, a, b)) noteReady(ctx, ks, a);
+    if (b < ks.databases && this.readyKeys.swapping(ks.shard, b, a)) noteReady(ctx, ks, b);
+  }
+
+  touched(ctx: CommandContext): void {
+    const { modified } = ctx;
+    let hash = 0;
+    let invalidatedBy = Number.NaN;
+    for (let i = 0; i < modified.count; i++) {
+      const ks = modified.spaces[i];
+      const event = modified.events[i];
+      if (event === FLUSHED) continue;
+      const start = modified.starts[i];
+      const end = modified.ends[i];
+      // A script may change one key very often.
+      if (!modified.repeatsKey(i)) {
+        hash = ks.hasher.hash(modified.bytes, start, end);
+        invalidatedBy = Number.NaN;
+      }
+      if (this.watchesIn(ctx, ks.shard))
+        this.tables[ks.shard].touched(modified.dbs[i], hash, modified.bytes, start, end);
+      if (waitersIn(ctx, ks.shard)) this.readyKeys.changed(ks.shard, modified.dbs[i], hash, modified.bytes, start, end);
+      if ((ctx.listening & NOTIFY.localWrites) !== 0 && !ctx.obeysMaster)
+        this.localDeadlines.note(ks, modified.dbs[i], hash, modified.bytes, start, end);
+      const by = event === LIFE_EVENT.expired || event === LIFE_EVENT.evicted ? -1 : this.pushes.reads.client;
+      this.pushes.changes.changed(
+        ks.shard,
+        modified.dbs[i],
+        event,
+        hash,
+        modified.bytes,
+        start,
+        end,
+        by,
+        by === invalidatedBy,
+      );
+      if (changesValue(event)) invalidatedBy = by;
+    }
+    if (this.flushed) {
+      this.flushed = false;
+      this.pushes.changes.tellAll();
+    }
+    modified.clear();
+    this.readyKeys.serve(ctx);
+  }
+
+  missed(ctx: CommandContext, ks: Keyspace, arg: number): void {
+    const { args } = ctx;
+    const start = args.starts[arg];
+    this.pushes.changes.changed(ks.shard, ctx.db, LIFE_EVENT.keymiss, 0, args.buf, start, args.ends[arg], -1);
+  }
+
+  private watchesIn(ctx: CommandContext, shard: number): boolean {
+    return (ctx.headerWords[shard][SHARD.interest] & INTEREST.watches) !== 0;
+  }
+}
+
+/** Makes sure that `touched` is called, which serves the blocked clients. */
+function noteReady(ctx: CommandContext, ks: Keyspace, db: number): void {
+  ctx.signalKeyEvent(ks, db, NO_KEY, 0, 0, FLUSHED);
+}
+
+function waitersIn(ctx: CommandContext, shard: number): boolean {
+  return (ctx.headerWords[shard][SHARD.interest] & INTEREST.waiters) !== 0;
+}

@@ -1,0 +1,113 @@
+/**
+ * Parses the next commands of a pipeline and prefetches the memory of their keys, before the first of them runs.
+ *
+ * Invariant 1: commands behind the first are parsed only if no command can change how they are parsed: the client is authenticated. An
+ *              incomplete or malformed command is parsed again when its turn comes.
+ */
+
+import { Args } from '../../resp/args.ts';
+import type { RequestReader } from '../../resp/request-reader.ts';
+import { Prefetcher } from '../../storage/keyspace/prefetcher.ts';
+import type { Command, CommandTable } from '../api/command.ts';
+import type { Executor } from './executor.ts';
+
+/** Somewhat more than the loads that a core can have outstanding. */
+export const MOST_COMMANDS = 16;
+/** Hashing a longer key costs no more than comparing it. */
+const MOST_COMPARED_BYTES = 64;
+
+export class PipelineReader {
+  /** Arguments, Command and end of each command, in the first `count` places. */
+  readonly args: readonly Args[];
+  readonly commands: (Command | null)[];
+  readonly ends: Int32Array;
+  count = 0;
+  private readonly executor: Executor;
+  private readonly prefetcher: Prefetcher;
+  private readonly table: Pick<CommandTable, 'lookup'>;
+  private inUse = false;
+
+  constructor(executor: Executor, table: Pick<CommandTable, 'lookup'> = executor.commands, most = MOST_COMMANDS) {
+    this.args = Array.from({ length: most }, () => new Args());
+    this.commands = new Array(most).fill(null);
+    this.ends = new Int32Array(most);
+    this.prefetcher = new Prefetcher(most);
+    this.table = table;
+    this.executor = executor;
+  }
+
+  /** Returns a reader for one batch: this one, or another if a command of the batch has another client continue. */
+  take(): PipelineReader {
+    if (this.inUse) return new PipelineReader(this.executor, this.table).take();
+    this.inUse = true;
+    return this;
+  }
+
+  release(): void {
+    this.inUse = false;
+  }
+
+  /**
+   * Parses the first command in buf[pos, end) and, if it is complete, as many more as it has places for. `db`: the client's database. Returns the
+   * result of RequestReader.read for the first.
+   */
+  read(reader: RequestReader, buf: Buffer, pos: number, end: number, db: number): number {
+    const { args, commands, ends, table } = this;
+    args[0].located = 0;
+    this.count = 1;
+    const next = reader.read(buf, pos, end, args[0]);
+    ends[0] = next;
+    if (next < 0) return next;
+    commands[0] = args[0].count === 0 ? null : table.lookup(args[0]);
+    if (next < end && reader.authenticated) this.readOthers(reader, buf, next, end, db);
+    return next;
+  }
+
+  private readOthers(reader: RequestReader, buf: Buffer, pos: number, end: number, db: number): void {
+    const { args, commands, ends, table } = this;
+    let count = 1;
+    this.locate(0, db);
+    while (count < ends.length && pos < end) {
+      const own = args[count];
+      own.located = 0;
+      pos = reader.read(buf, pos, end, own);
+      if (pos < 0) {
+        reader.forget();
+        break;
+      }
+      commands[count] = own.count === 0 ? null : table.lookup(own);
+      ends[count] = pos;
+      this.locate(count++, db);
+    }
+    this.count = count;
+    this.prefetcher.run();
+  }
+
+  private locate(i: number, db: number): void {
+    const command = this.commands[i];
+    if (command === null || !command.oneKey) return;
+    const args = this.args[i];
+    if (i > 0 && this.repeatsKey(args, command.firstKey, this.args[i - 1])) return;
+    const shard = this.executor.router.locateAhead(args, command.firstKey);
+    if (shard >= 0) this.prefetcher.add(this.executor.ctx.spaces[shard], db, args.keyHash);
+  }
+
+  /** Takes hash and shard from the previous command if the key is the same, which is common in pipelines. */
+  private repeatsKey(args: Args, arg: number, before: Args): boolean {
+    const at = before.located;
+    if (at === 0 || arg >= args.count) return false;
+    const start = args.starts[arg];
+    const length = args.ends[arg] - start;
+    const from = before.starts[at];
+    if (before.ends[at] - from !== length || length > MOST_COMPARED_BYTES) return false;
+    const { buf } = args;
+    const beforeBuf = before.buf;
+    // keys mostly differ at their ends
+    for (let i = length - 1; i >= 0; i--) if (buf[start + i] !== beforeBuf[from + i]) return false;
+    args.keyHash = before.keyHash;
+    args.keyShard = before.keyShard;
+    args.keySlot = before.keySlot;
+    args.located = arg;
+    return true;
+  }
+}

@@ -1,0 +1,56 @@
+/**
+ * Hash and shard of the keys that scripts have used lately. A script declares a key and then uses it several times, and the scripts of a
+ * queue use the same keys for every job. Comparing a key is faster than computing its hash and slot.
+ *
+ *   a place, Int32:   length │ hash │ shard │ the last four bytes │ the bytes before them, in words
+ */
+import { LastView } from '../../../native-free-shm/bytes.ts';
+import type { Args } from '../../resp/args.ts';
+import type { ShardRouter } from './shard-router.ts';
+
+const PLACE_BITS = 6;
+const PLACE_WORDS = 16;
+const LENGTH = 0;
+const HASH = 1;
+const SHARD = 2;
+const LAST = 3;
+const BYTES = 4;
+const MOST_BYTES = (PLACE_WORDS - LAST) * 4;
+
+export class RecentKeys {
+  private readonly router: Pick<ShardRouter, 'locateAhead'>;
+  private readonly words = new Int32Array(PLACE_WORDS << PLACE_BITS);
+  private readonly views = new LastView();
+
+  constructor(router: Pick<ShardRouter, 'locateAhead'>) {
+    this.router = router;
+  }
+
+  /** As ShardRouter.locateAhead, for an argument that exists. */
+  locate(args: Args, arg: number): number {
+    const start = args.starts[arg];
+    const length = args.ends[arg] - start;
+    if (length < 4 || length > MOST_BYTES) return this.router.locateAhead(args, arg);
+    const { words } = this;
+    const view = this.views.of(args.buf);
+    const end = start + length - 4;
+    const last = view.getInt32(end, true);
+    const place = (Math.imul(last ^ length, 0x9e3779b1) >>> (32 - PLACE_BITS)) * PLACE_WORDS;
+    let difference = (words[place + LENGTH] ^ length) | (words[place + LAST] ^ last);
+    // one loop compares the key and stores it
+    for (let at = start, to = place + BYTES; at < end; at += 4, to++) {
+      const word = view.getInt32(at, true);
+      difference |= words[to] ^ word;
+      words[to] = word;
+    }
+    if (difference !== 0) {
+      words[place + LENGTH] = length;
+      words[place + LAST] = last;
+      words[place + SHARD] = this.router.locateAhead(args, arg);
+      words[place + HASH] = args.keyHash;
+    }
+    args.located = arg;
+    args.keyHash = words[place + HASH];
+    return (args.keyShard = words[place + SHARD]);
+  }
+}

@@ -1,0 +1,68 @@
+/** Says why a record of a journal or of a Raft log cannot be applied, in the same words for a start, a follower and `skein check`. */
+
+import type { Args } from '../../resp/args.ts';
+import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import type { Command } from '../api/command.ts';
+import type { Executor } from './executor.ts';
+
+const MINUS = 45;
+/** Names and errors can hold bytes of clients, so they are shortened and escaped for the log. */
+const MAX_SHOWN_BYTES = 200;
+const MAX_SHOWN_KEYS = 3;
+
+/** The error of a record whose database, or that of its arguments, is beyond the setting `databases`. */
+export const NO_SUCH_DATABASE = 'DB index is out of range';
+
+/** A record has thrown after its first change. Its latches stay taken, and the data is lost (rule "half a change ends the process"). */
+export class HalfAppliedError extends Error {}
+
+/** The `fail` of an executor that runs records. It leaves the end of the process to the caller, who knows the record. */
+export function failHalfApplied(cause: unknown): never {
+  const error = new HalfAppliedError(`internal error: ${cause instanceof Error ? cause.message : String(cause)}`);
+  // A crash report must show where the bug is.
+  throw cause instanceof Error ? Object.assign(error, { stack: cause.stack }) : error;
+}
+
+/** Routes a record of `shard`, whose command is null if it is unknown. Returns null if it can run, or else why not. */
+export function routeRecord(
+  { ctx, router }: Executor,
+  command: Command | null,
+  args: Args,
+  db: number,
+  shard: number,
+): string | null {
+  if (command === null || command.run === null) return 'this version does not know such a record';
+  if (!command.arityFits(args.count)) return 'wrong number of arguments';
+  if (!(Number.isInteger(db) && db >= 0 && db < ctx.spaces[shard].databases)) return NO_SUCH_DATABASE;
+  return router.routeReplay(command, args, db, shard) === shard ? null : `it names a key outside of shard ${shard}`;
+}
+
+/** Returns the error that a record has got as its reply, or null. It empties `reply`. */
+export function takeReplyError(reply: ReplyWriter): string | null {
+  const error = reply.pos > 0 && reply.buf[0] === MINUS ? printable(reply.buf, 1, reply.pos - 2) : null;
+  reply.rewind(0);
+  return error;
+}
+
+/** Returns one line such as `LSET "list" in database 1: ERR no such key`. Values are left out, because they may be secret. */
+export function describeFailedRecord(
+  { router }: Executor,
+  command: Command | null,
+  args: Args,
+  db: number,
+  error: string,
+): string {
+  const text = (arg: number): string => printable(args.buf, args.starts[arg], args.ends[arg]);
+  const hasKeys = command !== null && command.spec.keys.length > 0 && command.arityFits(args.count);
+  const keyCount = hasKeys ? Math.max(0, router.keysOf(command, args)) : 0;
+  const words = [command?.fullName.replace('|', ' ').toUpperCase() ?? (args.count > 0 ? text(0) : 'an empty record')];
+  for (let i = 0; i < Math.min(keyCount, MAX_SHOWN_KEYS); i++) words.push(`"${text(router.keyArgs[i])}"`);
+  if (keyCount > MAX_SHOWN_KEYS) words.push(`and ${keyCount - MAX_SHOWN_KEYS} more keys`);
+  return `${words.join(' ')} in database ${db}: ${error}`;
+}
+
+function printable(bytes: Buffer, start: number, end: number): string {
+  const text = bytes.toString('latin1', start, Math.min(end, start + MAX_SHOWN_BYTES));
+  const escaped = text.replace(/[^ -~]/g, (byte) => `\\x${byte.charCodeAt(0).toString(16).padStart(2, '0')}`);
+  return end - start > MAX_SHOWN_BYTES ? `${escaped}...` : escaped;
+}

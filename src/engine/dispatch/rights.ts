@@ -1,0 +1,78 @@
+/** Refuses commands that the user of a client may not run. Only for restricted users (User.isUnrestricted). */
+
+import type { Args } from '../../resp/args.ts';
+import { MAX_OBJECT_BYTES } from '../acl/acl-log.ts';
+import type { User } from '../acl/user.ts';
+import type { Command } from '../api/command.ts';
+import { ALLOWED, DENIED, denialText, deniedArgument, deniedPart, findDenial } from '../api/permission.ts';
+import { noteRefusal } from '../api/refusals.ts';
+import type { Session } from '../api/session.ts';
+
+/** By DENIED: why a command that was queued is refused by EXEC. */
+const CHANGED_REASONS = [
+  '',
+  'no permission to execute the command or subcommand',
+  'no permission to touch the specified keys',
+  'no permission to access one of the channels used as arguments',
+];
+const CHANGED =
+  'NOPERM ACLs rules changed between the moment the transaction was accumulated and the EXEC call. ' +
+  'This command is no longer allowed for the following reason: ';
+
+type Wording = (user: User, command: Command, denial: number) => string;
+
+const NO_PERMISSION: Wording = (user, command, denial) => `NOPERM ${denialText(user, command, denial, null)}`;
+const IN_SCRIPT: Wording = (user, command, denial) =>
+  `ERR ACL failure in script: ${denialText(user, command, denial, null)}`;
+const IN_EXEC: Wording = (_user, _command, denial) => CHANGED + CHANGED_REASONS[deniedPart(denial)];
+
+/** The error for a command that the client's user may not run, or null. */
+export function refuseByRights(session: Session, command: Command, args: Args): string | null {
+  return refuse(session, command, args, false, NO_PERMISSION);
+}
+
+/** The same for a command that a script calls. The node of a relayed client cannot see that call, so its rights are checked here. */
+export function refuseInScript(session: Session, command: Command, args: Args): string | null {
+  const { user, linkRights } = session;
+  const error = user.isUnrestricted ? null : refuse(session, command, args, true, IN_SCRIPT);
+  return error ?? (linkRights === null ? null : refuse(session, command, args, true, IN_SCRIPT, linkRights.user));
+}
+
+/** The same for a command of EXEC: the rights may have changed since it was queued. */
+export function refuseInExec(session: Session, command: Command, args: Args): string | null {
+  return refuse(session, command, args, false, IN_EXEC);
+}
+
+/** For a client of another thread, which writes it into ACL LOG. */
+export function refuseRemotely(user: User, command: Command, args: Args): string | null {
+  const denial = findDenial(user, command, args);
+  return denial === ALLOWED ? null : (unnamedKeysError(command, args, denial) ?? NO_PERMISSION(user, command, denial));
+}
+
+function refuse(
+  session: Session,
+  command: Command,
+  args: Args,
+  inScript: boolean,
+  wording: Wording,
+  user = session.user,
+): string | null {
+  const denial = findDenial(user, command, args);
+  if (denial === ALLOWED) return null;
+  const ownError = unnamedKeysError(command, args, denial);
+  if (ownError !== null) return ownError;
+  note(session, command, args, denial, inScript);
+  return wording(user, command, denial);
+}
+
+/** As in Redis, the command words this error itself, and ACL LOG does not show it. */
+function unnamedKeysError(command: Command, args: Args, denial: number): string | null {
+  return deniedPart(denial) === DENIED.unnamedKeys ? command.spec.readsUnnamedKeys!(args) : null;
+}
+
+function note(session: Session, command: Command, args: Args, denial: number, inScript: boolean): void {
+  const part = deniedPart(denial);
+  if (part === DENIED.command) return noteRefusal(session, 'command', command.shownName, inScript);
+  const name = args.textPrefix(deniedArgument(denial), MAX_OBJECT_BYTES);
+  noteRefusal(session, part === DENIED.key ? 'key' : 'channel', name, inScript);
+}

@@ -1,0 +1,166 @@
+/**
+ * Periodic work on shards: removes expired keys, earliest deadline first, frees dropped values, and continues the rehashing of tables. Runs
+ * in slices under the latch, and skips a shard whose latch is busy.
+ */
+
+import type { Latch } from '../../../native-free-shm/latch.ts';
+import { MODE } from '../../features/raft/raft-memory.ts';
+import type { Args } from '../../resp/args.ts';
+import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import { estimateLifetimes } from '../../storage/shard/lifetimes.ts';
+import { INTEREST, PROCESS, SHARD, type ShardHeader, STATE, WAIT_BITS } from '../../storage/shard/shared-memory.ts';
+import type { CommandContext } from '../api/command-context.ts';
+import { removeExpiredFields, removeExpiredKey } from '../api/expired-keys.ts';
+import type { ShardTime } from './shard-time.ts';
+
+/** Entries removed, or buckets rehashed, per acquisition of the latch. */
+const STEPS_PER_SLICE = 32;
+/** Most milliseconds of a tick. */
+const TICK_BUDGET_MS = 1;
+/** The same while a shard is ahead of the clock: its writes wait until all expired keys are deleted. */
+const AHEAD_BUDGET_MS = 10;
+/** An expired key of a hidden slot moves back in the heap by this much, so the keys behind it expire. Its entry keeps the deadline. */
+const HIDDEN_DELAY_MS = 1000;
+
+export interface ShardMaintenanceParts {
+  ctx: CommandContext;
+  time: ShardTime;
+  latches: readonly Latch[];
+  headers: readonly ShardHeader[];
+  /** Does this thread own the shard? */
+  owns: (shard: number) => boolean;
+  /** Is the shard's owner stuck (rule "stuck workers")? */
+  isAbandoned: (shard: number) => boolean;
+  /** Process words. */
+  process: Int32Array;
+  args: Args;
+  reply: ReplyWriter;
+  steadyMs: () => number;
+}
+
+export class ShardMaintenance {
+  private readonly parts: ShardMaintenanceParts;
+  /** The shard that this tick begins with. */
+  private first = 0;
+
+  constructor(parts: ShardMaintenanceParts) {
+    this.parts = parts;
+  }
+
+  /** Maintains the owned and the abandoned shards, and those that are ahead of the clock, at unix time `nowMs`. Returns true if there is more to do at once. */
+  tick(nowMs: number): boolean {
+    const { latches, owns, isAbandoned, steadyMs, time } = this.parts;
+    const beganMs = steadyMs();
+    let more = false;
+    // each tick begins with another shard, because one shard can use up a tick
+    const shards = latches.length;
+    this.first = (this.first + 1) % shards;
+    for (let i = 0; i < shards; i++) {
+      const shard = (this.first + i) % shards;
+      const isAhead = time.isAhead(shard, nowMs);
+      if (!isAhead && !owns(shard) && !isAbandoned(shard)) continue;
+      const endMs = beganMs + (isAhead ? AHEAD_BUDGET_MS : TICK_BUDGET_MS);
+      let again = true;
+      while (again && steadyMs() < endMs) again = this.slice(shard, nowMs);
+      more = more || again;
+    }
+    return more;
+  }
+
+  /** Unix ms of the earliest deadline in the owned shards; 0 if a latch is busy. For a server that rests: it reads all databases. */
+  nextDeadline(): number {
+    const { ctx, latches, owns, process } = this.parts;
+    let next = Number.POSITIVE_INFINITY;
+    if ((process[PROCESS.state] & STATE.replica) !== 0) return next;
+    for (const [shard, latch] of latches.entries()) {
+      if (!owns(shard) || !ctx.leads(shard)) continue;
+      if (!latch.tryAcquire()) return 0;
+      const { databases, deadlines, fieldDeadlines } = ctx.spaces[shard];
+      for (let db = 0; db < databases; db++)
+        next = Math.min(next, deadlines.firstDeadline(db), fieldDeadlines.firstDeadline(db));
+      latch.release();
+    }
+    return next;
+  }
+
+  /** One slice of a shard. Returns true if there is more; false also if the latch is busy. */
+  private slice(shard: number, nowMs: number): boolean {
+    const { ctx, headers, latches, process, time } = this.parts;
+    // keys must not expire before all records are replayed: a later record can remove the deadline
+    if ((process[PROCESS.state] & STATE.loading) !== 0) return false;
+    const latch = latches[shard];
+    if (!latch.tryAcquire()) return false;
+    // blocked clients must be served first; the key that they get must not expire
+    if ((headers[shard].i32[SHARD.interest] & INTEREST.settling) !== 0) {
+      latch.release();
+      return false;
+    }
+    const now = time.advance(shard, nowMs);
+    const isAhead = time.isAhead(shard);
+    // Writes wait for a shard that is ahead, so DEBUG SET-ACTIVE-EXPIRE does not keep its keys.
+    const expired = (isAhead || process[PROCESS.expiryPaused] === 0) && this.expire(shard, now);
+    // Everything else can wait until the writes run again.
+    if (isAhead && expired) {
+      latch.release();
+      return true;
+    }
+    const ks = ctx.spaces[shard];
+    ctx.refreshRules();
+    if (isAhead) time.advance(shard, nowMs);
+    else estimateLifetimes(ks, headers[shard], now);
+    const { blocks } = ctx.versions!.shards[shard];
+    const collected = blocks.collect(STEPS_PER_SLICE);
+    // freed memory would be kept for a snapshot; those of connections may never all end
+    const freed = !blocks.isFileCapturing && ks.freeDropped(STEPS_PER_SLICE);
+    ks.arena.freeOrphans();
+    // a load has sized the tables for keys that are still to come
+    const rehashed = ctx.raft?.regionOf(shard).mode !== MODE.loading && ks.rehash(STEPS_PER_SLICE);
+    const evicted = this.evictTracked(shard);
+    latch.release();
+    return expired || collected || freed || rehashed || evicted;
+  }
+
+  /** Forgets tracked keys beyond tracking-table-max-keys. Returns true if there may be more. */
+  private evictTracked(shard: number): boolean {
+    const { reads } = this.parts.ctx;
+    if (reads === null) return false;
+    let evicted = 0;
+    while (evicted < STEPS_PER_SLICE && reads.evict(shard)) evicted++;
+    return evicted === STEPS_PER_SLICE;
+  }
+
+  /** Removes expired keys and hash fields, earliest first. */
+  private expire(shard: number, now: number): boolean {
+    const { args, ctx, process, reply } = this.parts;
+    const state = process[PROCESS.state];
+    if ((state & (STATE.loading | STATE.replica | WAIT_BITS)) !== 0) return false;
+    const ks = ctx.spaces[shard];
+    ctx.held[0] = shard;
+    ctx.heldCount = 1;
+    ctx.begin(args, reply, 0, now, true);
+    ctx.writes = false;
+    let steps = STEPS_PER_SLICE;
+    for (let db = 0; db < ks.databases && steps > 0; db++) {
+      while (steps > 0 && ks.deadlines.firstDeadline(db) <= now) {
+        const h = ks.deadlines.firstEntry(db);
+        if (ctx.isHidden(ks, h)) ks.deadlines.update(db, 0, now + HIDDEN_DELAY_MS);
+        // the journal is behind: continue in a later tick
+        else if (!removeExpiredKey(ctx, ks, db, h)) return this.expired(false);
+        steps--;
+      }
+      while (steps > 0 && ks.fieldDeadlines.firstDeadline(db) <= now) {
+        if (ctx.isHidden(ks, ks.fieldDeadlines.firstEntry(db))) break;
+        const fields = removeExpiredFields(ctx, ks, db, steps);
+        if (fields === 0) return this.expired(false);
+        steps -= fields;
+      }
+    }
+    return this.expired(steps === 0);
+  }
+
+  private expired(more: boolean): boolean {
+    this.parts.ctx.stageEffects(null);
+    this.parts.ctx.publish();
+    return more;
+  }
+}

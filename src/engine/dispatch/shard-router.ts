@@ -1,0 +1,149 @@
+/** Finds the shards of a command's keys: fills `ctx.held`, and hash and shard of each key argument. */
+
+import type { HalfSipHash } from '../../../native-free-shm/half-siphash.ts';
+import type { Args } from '../../resp/args.ts';
+import { MAX_KEY_BYTES } from '../../storage/keyspace/entry.ts';
+import { Prefetcher } from '../../storage/keyspace/prefetcher.ts';
+import { slotOf } from '../../storage/keyspace/slot.ts';
+import { type Command, REACH } from '../api/command.ts';
+import type { CommandContext } from '../api/command-context.ts';
+import { keyPositions } from '../api/command-keys.ts';
+import { ERR } from '../api/errors.ts';
+import { SHARD_CHOICE } from '../api/spec.ts';
+
+/** Outcomes of `route` that are not a shard. */
+export const SEVERAL_SHARDS = -1;
+const KEY_TOO_LONG = -2;
+const CROSS_REGION = -3;
+
+/** Keys of one command that are prefetched together. */
+const KEYS_AHEAD = 32;
+
+/** The error for an outcome of `route` below SEVERAL_SHARDS. */
+export function routeError(outcome: number): string {
+  if (outcome === CROSS_REGION) return ERR.CROSS_REGION;
+  if (outcome !== KEY_TOO_LONG) throw new Error(`${outcome} is not an error of routing`);
+  return `ERR key is too long: ${MAX_KEY_BYTES} bytes at most`;
+}
+
+export class ShardRouter {
+  /** Arguments of `keysOf` that are keys. */
+  keyArgs = new Int32Array(64);
+  private readonly ctx: CommandContext;
+  private readonly hasher: HalfSipHash;
+  private readonly shards: number;
+  private readonly needsSlots: boolean;
+  private readonly shardOfSlot: Uint8Array;
+  private readonly needed: Uint8Array;
+  private readonly prefetcher = new Prefetcher(KEYS_AHEAD);
+
+  constructor(ctx: CommandContext, hasher: HalfSipHash) {
+    this.ctx = ctx;
+    this.hasher = hasher;
+    this.shards = ctx.spaces.length;
+    this.needsSlots = this.shards > 1 || ctx.slots !== null;
+    this.shardOfSlot = ctx.shardOfSlot;
+    this.needed = new Uint8Array(this.shards);
+  }
+
+  /** Computes hash and shard of key argument `arg`. Returns the shard or KEY_TOO_LONG. */
+  private locate(args: Args, arg: number): number {
+    const ctx = this.ctx;
+    const start = args.starts[arg];
+    const end = args.ends[arg];
+    if (args.located === arg) {
+      ctx.hashes[arg] = args.keyHash;
+      return (ctx.shardOfArg[arg] = args.keyShard);
+    }
+    if (end - start > MAX_KEY_BYTES) return KEY_TOO_LONG;
+    ctx.hashes[arg] = this.hasher.hash(args.buf, start, end);
+    return (ctx.shardOfArg[arg] = this.shards === 1 ? 0 : this.shardOfSlot[slotOf(args.buf, start, end)]);
+  }
+
+  /** Stores hash and shard of key argument `arg` in `args`, before the command runs. Returns -1 if the argument is missing or too long. */
+  locateAhead(args: Args, arg: number): number {
+    if (arg >= args.count) return -1;
+    const start = args.starts[arg];
+    const end = args.ends[arg];
+    if (end - start > MAX_KEY_BYTES) return -1;
+    args.keyHash = this.hasher.hash(args.buf, start, end);
+    args.located = arg;
+    return (args.keyShard = this.needsSlots ? this.shardOfSlot[(args.keySlot = slotOf(args.buf, start, end))] : 0);
+  }
+
+  /**
+   * Returns the only shard, SEVERAL_SHARDS, or KEY_TOO_LONG. If the arguments are wrong it returns shard 0, where the handler replies with
+   * the error.
+   */
+  route(command: Command, args: Args, db: number): number {
+    if (!command.oneKey) return this.routeMany(command, args, db);
+    const shard = this.locate(args, command.firstKey);
+    return shard < 0 ? shard : this.hold(shard);
+  }
+
+  /** As `route`, for a record of the journal of shard `own`: it applies to that shard only, even if the command uses others. */
+  routeReplay(command: Command, args: Args, db: number, own: number): number {
+    if (command.reach === REACH.keys) return this.route(command, args, db);
+    if (command.reach === REACH.chosen) this.routeKeys(command, args, db);
+    return this.hold(own);
+  }
+
+  private hold(shard: number): number {
+    const { ctx } = this;
+    ctx.held[0] = shard;
+    ctx.heldCount = 1;
+    return shard;
+  }
+
+  private routeMany(command: Command, args: Args, db: number): number {
+    if (command.reach === REACH.all) return this.holdAll();
+    if (command.reach === REACH.chosen) {
+      const shard = command.spec.shardChoice!(args, this.ctx.spaces, db, this.shardOfSlot);
+      if (shard === SHARD_CHOICE.all) return this.holdAllWithKeys(command, args, db);
+      if (shard !== SHARD_CHOICE.keys) return this.hold(shard);
+    }
+    return this.routeKeys(command, args, db);
+  }
+
+  private routeKeys(command: Command, args: Args, db: number): number {
+    const { ctx, needed } = this;
+    const keys = this.keysOf(command, args);
+    // the handler replies with the error before it looks up a key
+    if (keys < 0) return this.hold(0);
+    for (let shard = 0; shard < this.shards; shard++) needed[shard] = 0;
+    for (let i = 0; i < keys; i++) {
+      const arg = this.keyArgs[i];
+      const shard = this.locate(args, arg);
+      if (shard < 0) return shard;
+      needed[shard] = 1;
+      if (keys > 1) this.prefetcher.add(ctx.spaces[shard], db, ctx.hashes[arg]);
+    }
+    this.prefetcher.run();
+    ctx.heldCount = 0;
+    for (let shard = 0; shard < this.shards; shard++) if (needed[shard] !== 0) ctx.held[ctx.heldCount++] = shard;
+    if (ctx.heldCount === 0) return this.hold(0);
+    return ctx.heldCount === 1 ? ctx.held[0] : SEVERAL_SHARDS;
+  }
+
+  /** Holds all shards, and also computes hash and shard of the keys. */
+  private holdAllWithKeys(command: Command, args: Args, db: number): number {
+    const shard = this.routeKeys(command, args, db);
+    // the patterns of SORT can name keys of any region
+    if (this.ctx.hasRegions && command.spec.keys.length > 0) return CROSS_REGION;
+    return shard === KEY_TOO_LONG ? shard : this.holdAll();
+  }
+
+  private holdAll(): number {
+    const { ctx } = this;
+    ctx.heldCount = 0;
+    for (let shard = 0; shard < this.shards; shard++) if (ctx.mayUse(shard)) ctx.held[ctx.heldCount++] = shard;
+    return this.shards === 1 ? 0 : SEVERAL_SHARDS;
+  }
+
+  /** Returns the number of keys of a command, and their arguments in `keyArgs`; -1: the arguments are wrong. */
+  keysOf(command: Command, args: Args): number {
+    this.ctx.roomForArgs(args.count);
+    if (this.keyArgs.length < args.count) this.keyArgs = new Int32Array(this.ctx.hashes.length);
+    return keyPositions(command, args, this.keyArgs);
+  }
+}

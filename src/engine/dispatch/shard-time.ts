@@ -1,0 +1,152 @@
+/**
+ * Keeps the time of the shards near the system clock, which can be set back (rule "time per shard"). A shard whose time is more than
+ * TOLERANCE_MS later than the clock is *ahead*. Its time stands still until it can be lowered without bringing an expired key back.
+ *
+ *   master, leader      lowers it when maintenance has deleted all keys and hash fields that the old time has expired
+ *   replica, follower   cannot delete. It lowers it when no such key is left, or when the records show that the master will not delete them:
+ *                       the master writes something else, or has deleted nothing for DELETION_TIMEOUT_MS
+ *
+ * Each executor has one object. The methods need the latches of their shards.
+ *
+ * Invariant 1: the time of a shard moves by more than TOLERANCE_MS only on a reading of the clock that was taken under its latch. So neither a
+ *              single wrong reading, nor one that a batch took before the clock was set, can expire keys.
+ */
+
+import { MODE } from '../../features/raft/raft-memory.ts';
+import type { Args } from '../../resp/args.ts';
+import { isHistoryKey } from '../../storage/keyspace/own-keys.ts';
+import { PROCESS, SHARD_F64, STATE } from '../../storage/shard/shared-memory.ts';
+import type { Command } from '../api/command.ts';
+import type { CommandContext } from '../api/command-context.ts';
+import { MAX_HISTORY_BLUR_MS } from '../api/key-history.ts';
+
+/** After a smaller step back the time of a shard stands still until the clock has caught up. */
+export const TOLERANCE_MS = 50;
+/** A master that has no clients notices a step of its clock within a second. */
+export const DELETION_TIMEOUT_MS = 2000;
+
+export interface ShardTimeParts {
+  ctx: CommandContext;
+  /** The process words. */
+  process: Int32Array;
+  /** Reads the system clock, in unix ms. */
+  nowMs: () => number;
+  steadyMs: () => number;
+}
+
+export class ShardTime {
+  /** The reading of the clock that the last call went by, in unix ms. */
+  clockMs = 0;
+  private readonly parts: ShardTimeParts;
+  private readonly f64s: readonly Float64Array[];
+
+  /** `f64s` has the SHARD_F64 words of each shard. */
+  constructor(parts: ShardTimeParts, f64s: readonly Float64Array[]) {
+    this.parts = parts;
+    this.f64s = f64s;
+  }
+
+  /** Brings a shard as near to the clock as it may go, and returns its time. `clockMs` is a recent reading; all are unix ms. */
+  advance(shard: number, clockMs: number): number {
+    const isNear = Math.abs(this.f64s[shard][SHARD_F64.newestMs] - clockMs) <= TOLERANCE_MS;
+    this.clockMs = isNear ? clockMs : this.parts.nowMs();
+    return this.follow(shard);
+  }
+
+  /** Reads the clock and brings the held shards as near to it as they may go. Returns the latest of their times. */
+  advanceHeld(): number {
+    const { held, heldCount } = this.parts.ctx;
+    let now = (this.clockMs = this.parts.nowMs());
+    for (let i = 0; i < heldCount; i++) now = Math.max(now, this.follow(held[i]));
+    return now;
+  }
+
+  /** The operation runs records of the master or leader. Those of a slot import do not count: this node is the master of their keys. */
+  get appliesRecords(): boolean {
+    const { ctx } = this.parts;
+    return ctx.obeysMaster && (ctx.replaysRecords || this.isReplica);
+  }
+
+  private get isReplica(): boolean {
+    return (this.parts.process[PROCESS.state] & STATE.replica) !== 0;
+  }
+
+  /** Is the shard ahead of the unix time `clockMs`? Without its latch the answer is only a hint. */
+  isAhead(shard: number, clockMs: number = this.clockMs): boolean {
+    return this.f64s[shard][SHARD_F64.newestMs] > this.targetMs(shard, clockMs) + TOLERANCE_MS;
+  }
+
+  /** May a shard join an operation that runs at the unix time `nowMs`, and take that time? */
+  canJoin(shard: number, nowMs: number): boolean {
+    const gapMs = nowMs - this.f64s[shard][SHARD_F64.newestMs];
+    if (gapMs <= TOLERANCE_MS) return gapMs >= 0;
+    return nowMs <= this.targetMs(shard, this.parts.nowMs()) + TOLERANCE_MS;
+  }
+
+  /** Would a read at the unix time `nowMs` miss a key or field that is alive in a held shard that is not ahead? */
+  hidesLiveKeys(nowMs: number): boolean {
+    const { held, heldCount } = this.parts.ctx;
+    for (let i = 0; i < heldCount; i++) if (!this.isAhead(held[i]) && this.hasExpired(held[i], nowMs)) return true;
+    return false;
+  }
+
+  /**
+   * Must be called before a record of the master or leader changes held shards that may be ahead. A master deletes what its old time has
+   * expired before it writes anything else, so any other record says that the remaining keys are alive.
+   */
+  noteRecord(command: Command, args: Args): void {
+    const { held, heldCount } = this.parts.ctx;
+    // The expiry of a key also adds to its history.
+    const isExpiry =
+      command.spec.freesOnly === true || (args.count > 1 && isHistoryKey(args.buf, args.starts[1], args.ends[1]));
+    for (let i = 0; i < heldCount; i++) {
+      if (!this.isAhead(held[i])) continue;
+      if (isExpiry) this.f64s[held[i]][SHARD_F64.deletionTimeoutMs] = this.parts.steadyMs() + DELETION_TIMEOUT_MS;
+      else this.lower(held[i]);
+    }
+  }
+
+  private follow(shard: number): number {
+    const f64 = this.f64s[shard];
+    if (!this.isAhead(shard)) f64[SHARD_F64.deletionTimeoutMs] = 0;
+    else if (!this.hasExpired(shard, f64[SHARD_F64.newestMs]) || this.hasMasterStopped(shard)) this.lower(shard);
+    return (f64[SHARD_F64.newestMs] = Math.max(f64[SHARD_F64.newestMs], this.clockMs));
+  }
+
+  private lower(shard: number): void {
+    const f64 = this.f64s[shard];
+    const nowMs = this.targetMs(shard, this.clockMs);
+    if (f64[SHARD_F64.newestMs] - nowMs > MAX_HISTORY_BLUR_MS) f64[SHARD_F64.setBackToMs] = nowMs;
+    f64[SHARD_F64.newestMs] = nowMs;
+    f64[SHARD_F64.deletionTimeoutMs] = f64[SHARD_F64.lifetimesMs] = 0;
+  }
+
+  /** Returns the latest time that a shard may have when the clock shows `clockMs`. */
+  private targetMs(shard: number, clockMs: number): number {
+    const offsetMs = this.f64s[shard][SHARD_F64.leaderOffsetMs];
+    return offsetMs !== 0 && this.followsMaster(shard) ? clockMs + offsetMs : clockMs;
+  }
+
+  private followsMaster(shard: number): boolean {
+    return this.isReplica || this.appliesRecords || this.parts.ctx.raft?.regionOf(shard).mode === MODE.following;
+  }
+
+  /** Has a replica or follower waited in vain for deletions? The first call begins the wait. */
+  private hasMasterStopped(shard: number): boolean {
+    if (!this.followsMaster(shard)) return false;
+    const steadyMs = this.parts.steadyMs();
+    return steadyMs >= (this.f64s[shard][SHARD_F64.deletionTimeoutMs] ||= steadyMs + DELETION_TIMEOUT_MS);
+  }
+
+  private hasExpired(shard: number, nowMs: number): boolean {
+    const { ctx } = this.parts;
+    const ks = ctx.spaces[shard];
+    for (let db = 0; db < ks.databases; db++) {
+      if (ks.deadlines.firstDeadline(db) <= nowMs) return true;
+      // Maintenance cannot delete the fields of a slot that is being imported, and writes must not wait for the import.
+      if (ks.fieldDeadlines.firstDeadline(db) <= nowMs && !ctx.isHidden(ks, ks.fieldDeadlines.firstEntry(db)))
+        return true;
+    }
+    return false;
+  }
+}

@@ -1,0 +1,62 @@
+/**
+ * Finds the journal positions that the reply of a command shows, and names the keys that it has changed (rule "replies wait for their
+ * keys"). Runs under the latches.
+ *
+ * Invariant 1: a command whose reach is its keys reads and changes no other key. Any other command may use every key of its shards.
+ */
+
+import type { Args } from '../../resp/args.ts';
+import type { Journal } from '../../storage/journal/journal.ts';
+import { type Command, REACH } from '../api/command.ts';
+import type { CommandContext } from '../api/command-context.ts';
+import type { KeyChanges } from '../api/key-changes.ts';
+import { type BatchEffects, HEAD } from './batch-effects.ts';
+import type { ShardRouter } from './shard-router.ts';
+
+export class ShownKeys {
+  private readonly ctx: CommandContext;
+  private readonly journals: readonly Journal[];
+  private readonly router: ShardRouter;
+  private readonly batch: BatchEffects;
+
+  constructor(ctx: CommandContext, journals: readonly Journal[], router: ShardRouter, batch: BatchEffects) {
+    this.ctx = ctx;
+    this.journals = journals;
+    this.router = router;
+    this.batch = batch;
+  }
+
+  /** After `ctx.begin`: the position that an operation shows of a latched shard before it uses a key. FCALL shows FUNCTION LOAD. */
+  atStart(shard: number): number {
+    if (this.ctx.changes === null) return HEAD;
+    if (!this.ctx.mayUse(shard)) return 0;
+    this.batch.replies?.noteUse(shard);
+    const journal = this.journals[shard];
+    return journal.changes.lastChangeOfAll(journal.latchedHead());
+  }
+
+  /** After a command. `additions`: those of `changes` before it; they differ if it has removed an expired key. */
+  note(command: Command, args: Args, changes: KeyChanges, additions: number): void {
+    const { ctx, router } = this;
+    const hasChanged = ctx.dirty > 0 || ctx.hasExplicitEffects || changes.additions !== additions;
+    if (command.oneKey) return this.noteKey(command.firstKey, changes, hasChanged);
+    const keys = command.reach === REACH.keys ? router.keysOf(command, args) : 0;
+    for (let i = 0; i < keys; i++) this.noteKey(router.keyArgs[i], changes, hasChanged);
+    if (keys > 0) return;
+    for (let i = 0; i < ctx.heldCount; i++) {
+      if (hasChanged) changes.addAll(ctx.held[i]);
+      this.batch.mark(ctx.held[i], HEAD);
+    }
+  }
+
+  private noteKey(arg: number, changes: KeyChanges, hasChanged: boolean): void {
+    const { ctx } = this;
+    const shard = ctx.shardOfArg[arg];
+    const hash = ctx.hashes[arg];
+    if (hasChanged) changes.addKey(shard, hash);
+    // the reply of a blocked client belongs to another batch, and not all of its shards are latched
+    if (ctx.servesWaiter) return;
+    const journal = this.journals[shard];
+    this.batch.mark(shard, hasChanged ? HEAD : journal.changes.lastChange(hash, journal.latchedHead()));
+  }
+}

@@ -1,0 +1,361 @@
+/**
+ * Commands that wait for latches: of this worker's clients, and forwarded ones. They are retried each time the doorbell rings.
+ *
+ * Invariant 1: before a command runs it passes the state part of the gate again (rule "decide under the latch").
+ * Invariant 2: one command of a thread at a time may request priority for its latches (rule "wait without latches").
+ */
+
+import type { LatchPriority } from '../../../native-free-shm/latch-priority.ts';
+import { HELD, OPEN, REFUSED, RUNS, type SlotGate } from '../../features/cluster/redirects/slot-gate.ts';
+import { HERE, type RegionGate } from '../../features/raft/data/region-gate.ts';
+import type { Args } from '../../resp/args.ts';
+import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import type { PayloadBuild } from '../../storage/keyspace/payload-build.ts';
+import { PROCESS_BITS, STATE } from '../../storage/shard/shared-memory.ts';
+import type { Command } from '../api/command.ts';
+import type { PrivateBlocks } from '../api/large-values.ts';
+import type { ServerContext, Session } from '../api/session.ts';
+import { FLAG } from '../api/spec.ts';
+import type { ReadTracking } from '../pubsub/read-tracking.ts';
+import { COUNTER } from '../stats/server-counters.ts';
+import type { SlowLogClient } from '../stats/slow-log.ts';
+import type { CommandReplies } from './command-replies.ts';
+import type { CommandTiming } from './command-timing.ts';
+import type { Evictor } from './evictor.ts';
+import { BUSY, DONE, type Executor, GATE } from './executor.ts';
+import type { ForwardedCommands } from './forwarded-commands.ts';
+import { type GateFacts, isPaused, refuseByFlags, refuseByState, whileSlotWaits } from './gate.ts';
+import { beginBuild, continueBuild, endBuild, hasLongPayload } from './long-payloads.ts';
+import { usesKeys } from './modes/session-modes.ts';
+import type { ReadyKeys } from './ready-keys.ts';
+import { refuseByRights, refuseRemotely } from './rights.ts';
+import type { Forward } from './ring-messages.ts';
+import type { RingTransport } from './ring-transport.ts';
+import { flagsWithScript } from './script-flags.ts';
+import type { Scripts } from './scripts.ts';
+import { routeError, SEVERAL_SHARDS } from './shard-router.ts';
+import { execRefused, type Transactions } from './transactions.ts';
+
+/** A command requests priority after this number of failed attempts. */
+const ATTEMPTS_BEFORE_PRIORITY = 8;
+/** The client of a forwarded command has disconnected. */
+const UNKNOWN_CLIENT: SlowLogClient = { addr: '', name: '' };
+
+/** Outcome of `run`: this node no longer serves the region of the command. */
+const ELSEWHERE = -1;
+/** Outcome of `runInSlot`: the slot gate has the error. */
+const REDIRECTED = -2;
+
+interface WaitingCommand {
+  /** Null: another worker forwarded the command. */
+  readonly session: Session | null;
+  /** That worker, and its number for the request; else -1. */
+  readonly sender: number;
+  readonly request: number;
+  /** Shared record of the client. */
+  readonly record: number;
+  readonly command: Command;
+  readonly args: Args;
+  readonly db: number;
+  readonly resp: 2 | 3;
+  readonly noTouch: boolean;
+  /** Client-side caching: the keys that it reads are tracked. */
+  readonly tracks: boolean;
+  attempts: number;
+  /** It waits for snapshot memory, and INFO counts it. */
+  throttled: boolean;
+  /** Long values that are copied already. */
+  privates: PrivateBlocks | null;
+  /** The value of a long payload, as far as it is built. */
+  build: PayloadBuild | null;
+}
+
+export interface WaitingCommandsParts {
+  server: ServerContext;
+  executor: Executor;
+  facts: GateFacts;
+  evictor: Evictor;
+  reply: ReplyWriter;
+  replies: CommandReplies;
+  transport: RingTransport;
+  forwarded: ForwardedCommands;
+  transactions: Transactions;
+  scripts: Scripts;
+  timing: CommandTiming;
+  latchPriority: LatchPriority;
+  readyKeys: ReadyKeys;
+  regionGate: RegionGate | null;
+  slotGate: SlotGate | null;
+  dispatchAgain: (session: Session, args: Args) => void;
+  /** This thread's. */
+  counters: Float64Array;
+}
+
+/** The value that a command is building must not count against it, so maxmemory decides only before the first step. */
+function refuseWaiting({ command, build }: WaitingCommand, facts: GateFacts, bits: number): string | null {
+  if (build === null) return refuseByState(command, facts, bits);
+  return refuseByFlags(command.flagBits & ~FLAG.denyoom, facts, bits);
+}
+
+export class WaitingCommands {
+  private readonly parts: WaitingCommandsParts;
+  private readonly reads: ReadTracking;
+  private items: WaitingCommand[] = [];
+  /** Has this thread's place in the order of latch priority, or has requested it. */
+  private prioritized: WaitingCommand | ReadyKeys | null = null;
+
+  constructor(parts: WaitingCommandsParts) {
+    this.parts = parts;
+    this.reads = parts.server.pushes.reads;
+  }
+
+  get isEmpty(): boolean {
+    return this.items.length === 0;
+  }
+
+  /** Parks the session of a command that did not get its latches. `tracks`: the keys that it reads are tracked. */
+  add(session: Session, command: Command, args: Args, tracks = this.reads.readerWorker >= 0): void {
+    session.park();
+    this.items.push({
+      session,
+      sender: -1,
+      request: -1,
+      record: session.record,
+      command,
+      args: args.copyOwned(),
+      db: session.db,
+      resp: session.resp,
+      noTouch: session.noTouch,
+      tracks,
+      attempts: 0,
+      throttled: false,
+      privates: this.parts.executor.ctx.large.leave(),
+      build: null,
+    });
+    // the first retry registers this thread at the latches
+    this.parts.transport.pollAgain();
+  }
+
+  addForwarded(message: Forward, sender: number): void {
+    this.items.push({
+      session: null,
+      sender,
+      request: message.request,
+      record: message.record,
+      command: this.parts.executor.commands.byId[message.rowId],
+      args: message.args,
+      db: message.db,
+      resp: message.resp,
+      noTouch: message.noTouch,
+      tracks: message.tracks,
+      attempts: 0,
+      throttled: false,
+      privates: null,
+      build: null,
+    });
+  }
+
+  retry(): void {
+    const { readyKeys, latchPriority } = this.parts;
+    if (readyKeys.isUnsettled) this.serveBlockedClients();
+    if (this.items.length > 0) {
+      const { items } = this;
+      this.items = [];
+      for (const item of items) if (!this.attempt(item)) this.items.push(item);
+    }
+    // a request for priority cannot be withdrawn before its time has come
+    if (this.prioritized === null && !this.parts.executor.latching.keepsPriority && latchPriority.mine())
+      latchPriority.end();
+  }
+
+  /** Serves blocked clients that need latches of several shards. */
+  private serveBlockedClients(): void {
+    const { executor, server, readyKeys, latchPriority } = this.parts;
+    executor.clockMs = server.nowMs();
+    const priority = this.prioritized === null || this.prioritized === readyKeys;
+    if (priority) this.prioritized = readyKeys;
+    if (readyKeys.settle(priority) || !latchPriority.requested()) this.prioritized = null;
+  }
+
+  /** False: the command keeps waiting, and the doorbell will ring when it should be tried again. */
+  private attempt(item: WaitingCommand): boolean {
+    const { executor, reply, replies, server, transport, evictor, facts, slotGate } = this.parts;
+    const { large } = executor.ctx;
+    large.use(item.privates);
+    if (item.session !== null && item.session.peer === null) {
+      this.abandon(item);
+      return true;
+    }
+    executor.clockMs = server.nowMs();
+    const start = reply.mark();
+    const { resp, most } = reply;
+    reply.resp = item.resp;
+    reply.most = start + (item.session?.peer?.outputRoom ?? executor.memory.maxReplyBytes);
+    evictor.makeRoomFor(item.command, item.args, item.db);
+    const bits = facts.stateBits();
+    const outcome = slotGate === null ? this.run(item, bits, false) : this.runInSlot(item, bits, slotGate);
+    reply.resp = resp;
+    reply.most = most;
+    if (outcome === REDIRECTED) {
+      this.abandon(item);
+      replies.redirect(item.session!, item.command, slotGate!.error, start);
+      replies.complete(item.session!, start);
+      return true;
+    }
+    if (outcome === ELSEWHERE) {
+      this.abandon(item);
+      item.session!.parked = false;
+      this.parts.dispatchAgain(item.session!, item.args);
+      return true;
+    }
+    if (outcome === GATE) transport.pollAgain();
+    if (outcome !== DONE) {
+      item.privates = large.leave();
+      return false;
+    }
+    this.leavePriority(item);
+    endBuild(executor, item.build, server.cleanup);
+    this.answer(item, start);
+    return true;
+  }
+
+  private abandon(item: WaitingCommand): void {
+    endBuild(this.parts.executor, item.build, this.parts.server.cleanup);
+    this.parts.executor.ctx.large.dropPrivates();
+    this.setThrottled(item, false);
+    this.leavePriority(item);
+  }
+
+  /** As `run`, behind the slot gate (rule "open slots are decided under the latch"). */
+  private runInSlot(item: WaitingCommand, bits: number, gate: SlotGate): number {
+    const { executor } = this.parts;
+    const { session, command, args } = item;
+    gate.follow(bits);
+    const verdict = gate.admit(session!, command, args);
+    if (verdict === REFUSED) return REDIRECTED;
+    if (verdict !== OPEN) return this.run(item, bits, verdict === HELD);
+    let byKeys: number = RUNS;
+    executor.guard = () => {
+      // a script that starts again has used the gate for its commands
+      gate.keys.locate(session!, command, args);
+      // without that latch the request uses no key: it names only channels, or fails
+      if (executor.ctx.holds(gate.keys.shard)) byKeys = gate.admitKeys(session!, command, args, executor.enterShards());
+      return byKeys === RUNS;
+    };
+    const outcome = this.run(item, bits, false);
+    executor.guard = null;
+    if (byKeys === RUNS) return outcome;
+    return byKeys === HELD ? BUSY : REDIRECTED;
+  }
+
+  /** Passes the gate and runs the command; an outcome of `Executor.execute`. `isHeld`: its slot makes it wait. */
+  private run(item: WaitingCommand, bits: number, isHeld: boolean): number {
+    const { executor, reply, facts, server, timing, transactions, latchPriority } = this.parts;
+    server.users.sync();
+    if ((bits & STATE.raft) !== 0 && this.parts.regionGate!.admit(item.session!, item.command, item.args) !== HERE)
+      return ELSEWHERE;
+    const transaction = item.command.runsTransaction ? item.session!.multi : null;
+    const flags =
+      transaction === null
+        ? flagsWithScript(server.scripting, item.command, item.args)
+        : transaction.gateFlags(item.command);
+    executor.gateBits = bits & PROCESS_BITS;
+    const state = isHeld ? whileSlotWaits(bits) : bits;
+    const refusal =
+      transaction === null
+        ? (this.refuseUser(item) ?? refuseWaiting(item, facts, state))
+        : refuseByFlags(flags, facts, state);
+    const mustPause = refusal === null && (isHeld || isPaused(flags, bits));
+    this.setThrottled(item, mustPause && (bits & STATE.snapshotFull) !== 0);
+    if (refusal !== null) {
+      executor.ctx.large.dropPrivates();
+      reply.error(transaction === null ? refusal : execRefused(refusal));
+      if (transaction !== null) item.session!.leave();
+      return DONE;
+    }
+    // the end of the pause rings the doorbell
+    if (mustPause) {
+      this.leavePriority(item);
+      return BUSY;
+    }
+    if (item.session !== null) this.reads.begin(item.session, item.tracks);
+    else this.reads.beginForwarded(item.record, item.sender, item.tracks);
+    const isFree = this.prioritized === null || this.prioritized === item;
+    const priority = ++item.attempts > ATTEMPTS_BEFORE_PRIORITY && isFree;
+    if (priority) this.prioritized = item;
+    if (server.hotKeys.isActive) server.hotKeys.beginWaited(item.args);
+    const began = timing.beginWaited(item.command);
+    const outcome =
+      transaction === null
+        ? this.runAlone(item, priority)
+        : transactions.run(item.session!, item.command, true, priority);
+    if (outcome === DONE) timing.endWaited(item.command, item.args, began, this.clientOf(item));
+    if (priority && !latchPriority.requested()) this.prioritized = null;
+    return outcome;
+  }
+
+  /** The user's rights may have changed while the command waited. Those of queued commands are checked by EXEC. */
+  private refuseUser({ session, record, command, args }: WaitingCommand): string | null {
+    const { users, clients } = this.parts.server;
+    if (session !== null) return session.user.isUnrestricted ? null : refuseByRights(session, command, args);
+    const user = users.withNumber(clients.userNumber(record));
+    return user === null || user.isUnrestricted ? null : refuseRemotely(user, command, args);
+  }
+
+  private runAlone(item: WaitingCommand, priority: boolean): number {
+    const { executor, scripts, reply } = this.parts;
+    const { command, args, db } = item;
+    executor.ctx.session = item.session;
+    if (command.isScript) return scripts.run(item.session!, command, args, reply, true, priority);
+    if (item.session?.hasMode && usesKeys(command))
+      return this.parts.transactions.modes.run(item.session, command, args, reply, true, priority);
+    const shard = executor.router.route(command, args, db);
+    if (shard >= 0 && hasLongPayload(command, args)) return this.runWithBuild(item, priority);
+    if (shard >= SEVERAL_SHARDS) return executor.executeWaiting(command, args, reply, db, item.noTouch, priority);
+    // a split may have come while the command waited
+    if (this.parts.regionGate !== null) return ELSEWHERE;
+    reply.error(routeError(shard));
+    return DONE;
+  }
+
+  private runWithBuild(item: WaitingCommand, priority: boolean): number {
+    const { executor, reply } = this.parts;
+    item.build ??= beginBuild(executor, item.command, item.args);
+    executor.ctx.build = item.build;
+    const outcome = item.build.isDone
+      ? executor.executeWaiting(item.command, item.args, reply, item.db, item.noTouch, priority)
+      : continueBuild(executor, item.build, priority);
+    executor.ctx.build = null;
+    if (outcome === GATE) item.attempts = 0;
+    return outcome;
+  }
+
+  private setThrottled(item: WaitingCommand, throttled: boolean): void {
+    if (item.throttled === throttled) return;
+    item.throttled = throttled;
+    this.parts.counters[throttled ? COUNTER.throttledWrites : COUNTER.admittedWrites]++;
+  }
+
+  private clientOf(item: WaitingCommand): SlowLogClient {
+    return item.session ?? this.parts.server.clients.read(item.record) ?? UNKNOWN_CLIENT;
+  }
+
+  private leavePriority(item: WaitingCommand): void {
+    if (this.prioritized === item) this.prioritized = null;
+  }
+
+  /** `start`: where the reply begins in the reply buffer. */
+  private answer({ session, command, args, sender, request }: WaitingCommand, start: number): void {
+    const { replies, forwarded, server } = this.parts;
+    const { sizeLogs, hotKeys } = server;
+    const bytes = this.parts.reply.pos - start;
+    if (session !== null && session.blocked !== null) return session.peer?.waits();
+    if (session?.isMovingKeys) return;
+    if (hotKeys.isActive) hotKeys.end(command, args, bytes);
+    if (session === null) return forwarded.sendReply(sender, request, start);
+    sizeLogs.noteReply(command, args, bytes, session);
+    replies.finish(session, command, start);
+    // the rest of a spliced reply comes from other threads
+    if (session.spliced === null) replies.complete(session, start);
+  }
+}

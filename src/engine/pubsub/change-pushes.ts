@@ -1,0 +1,76 @@
+/**
+ * Turns changes of keys into keyspace events and invalidations. Runs under the latches of the operation, after its effects are in the
+ * journal. Each record names the shard, so it reaches clients only when the change is durable (rule "durable before visible").
+ *
+ * Invariant: a record that no client wants is not appended.
+ */
+import { EVENT_CLASS, type KeyEvent } from '../../storage/keyspace/key-events.ts';
+import { ALL_SHARDS, EVENT, type EventLog, WANT } from './event-log.ts';
+import { appendKeyEvent } from './key-event-records.ts';
+import type { SubscriptionRegistry } from './subscription-registry.ts';
+import type { TrackingTable } from './tracking-table.ts';
+
+/** Events that are no change of a value. */
+const NO_CHANGE = EVENT_CLASS.miss | EVENT_CLASS.newKey;
+
+/** True if the event invalidates cached copies of its key. */
+export function changesValue(event: KeyEvent | null): boolean {
+  return event === null || (event.classBit & NO_CHANGE) === 0;
+}
+
+export class ChangePushes {
+  private readonly registry: SubscriptionRegistry;
+  private readonly log: EventLog;
+  private readonly table: TrackingTable;
+  /** The setting notify-keyspace-events, by eventBitsOf(). The worker updates it. */
+  eventBits = 0;
+
+  constructor(log: EventLog, table: TrackingTable, registry: SubscriptionRegistry) {
+    this.registry = registry;
+    this.log = log;
+    this.table = table;
+  }
+
+  /**
+   * An event for the key bytes[start, end). `hash`: of the key. `by`: record of the client that caused it, or -1. `event` null: the value
+   * changed, but there is no keyspace event for that. `isInvalidated`: the operation has just invalidated this key.
+   */
+  changed(
+    shard: number,
+    db: number,
+    event: KeyEvent | null,
+    hash: number,
+    bytes: Buffer,
+    start: number,
+    end: number,
+    by: number,
+    isInvalidated = false,
+  ): void {
+    const { log, registry } = this;
+    if (!isInvalidated && changesValue(event)) {
+      // even if the clients that track the key have disconnected, it must leave the table
+      const isTracked = this.table.take(shard, hash);
+      const isAppended = log.wanted(WANT.prefixes) && registry.publishChange(log, shard, hash, by, bytes, start, end);
+      if (isTracked && !isAppended) log.append(EVENT.invalidateRead, shard, hash, by, NOTHING, 0, 0);
+    }
+    if (event !== null && this.eventBits !== 0 && registry.anyKeyEvents)
+      appendKeyEvent(registry, log, this.eventBits, shard, db, event, bytes, start, end);
+  }
+
+  /** Does any client track keys? */
+  get anyTracking(): boolean {
+    return this.log.wanted(WANT.tracking);
+  }
+
+  /** A shard was emptied: its keys are not tracked any more. tellAll() must follow, once per operation. */
+  forgetShard(shard: number): void {
+    this.table.clear(shard);
+  }
+
+  /** Invalidates all keys in all client caches. */
+  tellAll(): void {
+    if (this.anyTracking) this.log.append(EVENT.invalidateAll, ALL_SHARDS, 0, -1, NOTHING, 0, 0);
+  }
+}
+
+const NOTHING = Buffer.alloc(0);

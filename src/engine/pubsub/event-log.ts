@@ -1,0 +1,361 @@
+/**
+ * One log in shared memory for all pushes (rule "one order for pushes"): messages, keyspace events, invalidations, lines of MONITOR.
+ * An operation appends its records while it holds its latches. Each worker with listeners reads the log at its own pace.
+ *
+ *   ring      … | record | record | record | …      position p is at byte p % ring size; records wrap at any byte
+ *                  ^ a reader's cursor       ^ head
+ *   record    u32 size (a multiple of 8) | u32 kind | i32 shard | i32 number | f64 extra | u32 a | u32 b | bytes a | bytes b
+ *   control   Int32: lock, version | Float64: head | number of workers for each bit of WANT | started workers | bits of each worker
+ *
+ * `shard`: the journal that must be durable before clients see the record (rule "durable before visible"); -1: none; ALL_SHARDS: several.
+ * EVENT defines `number`, `extra`, a and b for each kind.
+ *
+ * Invariant 1: `head` and the ring are read and changed under the lock only. It is taken after all latches and held only to copy bytes.
+ * Invariant 2: writers never wait for readers. A reader that is more than a ring behind has lost records: read() reports that and continues
+ *   at the head.
+ * Invariant 3: `version` counts records and is stored after their bytes. A reader that sees no new version may sleep, because each writer
+ *   rings the listening workers afterwards (`ringListeners`).
+ */
+import { copyInto } from '../../../native-free-shm/bytes.ts';
+import { bufferOf, sharedBytes } from '../../../native-free-shm/shared-bytes.ts';
+import { lockWord, raiseWord, unlockWord } from '../../../native-free-shm/word-lock.ts';
+
+/** Kinds of records. */
+export const EVENT = {
+  /** a: channel, b: message. */
+  message: 1,
+  shardMessage: 2,
+  /** number: database, extra: event and channels (key-event-records.ts), a: key. */
+  keyEvent: 3,
+  /** number: hash of the key, extra: record of the client that changed it or -1, a: key. */
+  invalidate: 4,
+  /** Every key has changed. */
+  invalidateAll: 5,
+  /** extra: id of the receiving client, a: array of keys in RESP; empty: all keys. */
+  redirected: 6,
+  /** a: line. */
+  monitor: 7,
+  /** As `invalidate`, for a key that no prefix covers or that is no longer tracked. a is empty: workers know what their clients have read. */
+  invalidateRead: 8,
+  /** The listeners of a name get no further records and must be closed. number: a TOPIC, PREFIX_TOPIC or MONITOR_TOPIC, a: the name. */
+  overrun: 9,
+  /** number: a worker that has no room for more tracked keys. */
+  trackingFull: 10,
+} as const;
+
+/** As the topic of EVENT.overrun: all clients in MONITOR. */
+export const MONITOR_TOPIC = -1;
+
+/** As a shard: the record depends on the journals of several shards. */
+export const ALL_SHARDS = -2;
+
+/** What a worker reads the log for. Other workers set `redirects` when they redirect invalidations to its clients; it is never cleared. */
+export const WANT = { subscriptions: 1, tracking: 2, prefixes: 4, monitor: 8, redirects: 16 } as const;
+const WANT_KINDS = 4;
+
+const LOCK = 0;
+const VERSION = 1;
+/** Index in Float64, after the two Int32 words. */
+const HEAD = 1;
+/** Int32 words 4 … 7: number of workers with each bit. */
+const WANTED = 4;
+/** No worker from this number on has ever run. */
+const STARTED = 8;
+const WORKERS = 16;
+
+export const RECORD_HEADER_BYTES = 32;
+const KIND = 4;
+const SHARD = 8;
+const NUMBER = 12;
+const EXTRA = 16;
+const A_BYTES = 24;
+const B_BYTES = 28;
+
+/** Bytes to copy under one hold of the lock. */
+const SLICE_BYTES = 64 * 1024;
+/** Larger buffers of a reader are freed after use. */
+const KEPT_BYTES = 1 << 20;
+
+export interface EventLogMemory {
+  control: SharedArrayBuffer;
+  ring: SharedArrayBuffer;
+}
+
+/** `ringBytes`: a multiple of 8. */
+export function createEventLog(workers: number, ringBytes: number): EventLogMemory {
+  if (ringBytes % 8 !== 0) throw new RangeError(`event log: ${ringBytes} bytes are no multiple of 8`);
+  const words = WORKERS + workers;
+  return { control: new SharedArrayBuffer(words * 4 + (words & 1) * 4), ring: sharedBytes(ringBytes) };
+}
+
+const NO_BYTES = Buffer.alloc(0);
+
+/** The record that `read` shows: valid during the call. */
+export class LogRecord {
+  kind = 0;
+  shard = -1;
+  number = 0;
+  extra = 0;
+  position = 0;
+  buf: Buffer = NO_BYTES;
+  aStart = 0;
+  aEnd = 0;
+  bStart = 0;
+  bEnd = 0;
+}
+
+/** Outcomes of `read`. */
+export const READ_ALL = 0;
+export const READ_MORE = 1;
+/** Records were overwritten before this worker read them. */
+export const READ_LOST = 2;
+
+export class EventLog {
+  private readonly i32: Int32Array;
+  private readonly f64: Float64Array;
+  private readonly ring: Buffer;
+  private readonly worker: number;
+  private readonly ringWorker: (worker: number) => void;
+  /** The bytes that this thread has appended since it last rang the listeners. Until it does, they may not read at all. */
+  private unannouncedBytes = 0;
+  /** After READ_LOST: the position of the first record that was not shown. */
+  lostFrom = 0;
+
+  private readonly record = new LogRecord();
+  private seenVersion = 0;
+  private cursor = 0;
+  /** copy[copyStart, copyEnd): bytes from the ring that are not handled yet. They end at `cursor`. */
+  private copy = NO_BYTES;
+  private copyStart = 0;
+  private copyEnd = 0;
+
+  constructor(memory: EventLogMemory, worker: number, ringWorker: (worker: number) => void) {
+    this.i32 = new Int32Array(memory.control);
+    this.f64 = new Float64Array(memory.control, 0, 2);
+    this.ring = bufferOf(memory.ring);
+    this.worker = worker;
+    raiseWord(this.i32, STARTED, worker + 1);
+    this.ringWorker = ringWorker;
+  }
+
+  /** Limit for a and b together. */
+  get maxBytes(): number {
+    return this.ring.length / 2 - RECORD_HEADER_BYTES;
+  }
+
+  /** True if one batch of this thread has filled half of the ring, and threatens to overwrite records that nobody could read yet. */
+  get isInBurst(): boolean {
+    return this.unannouncedBytes > this.ring.length / 2;
+  }
+
+  /** The bytes that this batch can still append before it overwrites its own first record. */
+  get burstRoom(): number {
+    return this.ring.length - this.unannouncedBytes;
+  }
+
+  // ---- listeners
+
+  /** Does any worker want this? `bit`: of WANT. */
+  wanted(bit: number): boolean {
+    return this.i32[WANTED + 31 - Math.clz32(bit)] !== 0;
+  }
+
+  /** True if clients of other workers have redirected invalidations to this one. */
+  get hasRedirects(): boolean {
+    return (this.i32[WORKERS + this.worker] & WANT.redirects) !== 0;
+  }
+
+  /** Is any client in MONITOR? Each command checks it. */
+  get anyMonitor(): boolean {
+    return this.i32[WANTED + 3] !== 0;
+  }
+
+  /** Sets or clears a bit for this worker. With its first bit it starts to read, at the head. */
+  want(bit: number, on: boolean): void {
+    const at = WORKERS + this.worker;
+    const before = this.i32[at];
+    const after = on ? before | bit : before & ~bit;
+    if (after === before) return;
+    if (before === 0) this.skipToHead();
+    if (on) Atomics.or(this.i32, at, bit);
+    else Atomics.and(this.i32, at, ~bit);
+    for (let i = 0; i < WANT_KINDS; i++) {
+      const kind = 1 << i;
+      if (((before ^ after) & kind) !== 0) Atomics.add(this.i32, WANTED + i, (after & kind) !== 0 ? 1 : -1);
+    }
+  }
+
+  /** Invalidations go to a client of that worker, so it must read the log. */
+  wantRedirects(worker: number): void {
+    Atomics.or(this.i32, WORKERS + worker, WANT.redirects);
+  }
+
+  get listening(): boolean {
+    return this.i32[WORKERS + this.worker] !== 0;
+  }
+
+  private skipToHead(): void {
+    this.seenVersion = Atomics.load(this.i32, VERSION);
+    this.cursor = this.head();
+    this.copyStart = this.copyEnd = 0;
+  }
+
+  // ---- appending
+
+  /** Position after the last record. */
+  head(): number {
+    lockWord(this.i32, LOCK);
+    const head = this.f64[HEAD];
+    unlockWord(this.i32, LOCK);
+    return head;
+  }
+
+  /** Returns the position of the new record. a and b together must not exceed `maxBytes`. */
+  append(
+    kind: number,
+    shard: number,
+    number: number,
+    extra: number,
+    a: Buffer,
+    aStart: number,
+    aEnd: number,
+    b: Buffer = NO_BYTES,
+    bStart = 0,
+    bEnd = 0,
+  ): number {
+    const aBytes = aEnd - aStart;
+    const bBytes = bEnd - bStart;
+    if (aBytes + bBytes > this.maxBytes) throw new RangeError(`event log: a record of ${aBytes + bBytes} bytes`);
+    const header = this.headerView;
+    const bytes = (RECORD_HEADER_BYTES + aBytes + bBytes + 7) & ~7;
+    header.setUint32(0, bytes, true);
+    header.setUint32(KIND, kind, true);
+    header.setInt32(SHARD, shard, true);
+    header.setInt32(NUMBER, number, true);
+    header.setFloat64(EXTRA, extra, true);
+    header.setUint32(A_BYTES, aBytes, true);
+    header.setUint32(B_BYTES, bBytes, true);
+    lockWord(this.i32, LOCK);
+    const head = this.f64[HEAD];
+    this.put(head, this.header, 0, RECORD_HEADER_BYTES);
+    this.put(head + RECORD_HEADER_BYTES, a, aStart, aEnd);
+    this.put(head + RECORD_HEADER_BYTES + aBytes, b, bStart, bEnd);
+    this.f64[HEAD] = head + bytes;
+    unlockWord(this.i32, LOCK);
+    Atomics.add(this.i32, VERSION, 1);
+    this.unannouncedBytes += bytes;
+    return head;
+  }
+  private readonly header = Buffer.alloc(RECORD_HEADER_BYTES);
+  private readonly headerView = new DataView(this.header.buffer, this.header.byteOffset);
+
+  private put(position: number, from: Buffer, start: number, end: number): void {
+    const at = position % this.ring.length;
+    const first = Math.min(end - start, this.ring.length - at);
+    copyInto(this.ring, at, from, start, first);
+    if (start + first < end) from.copy(this.ring, 0, start + first, end);
+  }
+
+  /** Rings all listening workers if this thread has appended records. Called at the end of a batch, without latches. */
+  ringListeners(): void {
+    if (this.unannouncedBytes === 0) return;
+    this.unannouncedBytes = 0;
+    const started = Atomics.load(this.i32, STARTED);
+    for (let worker = 0; worker < started; worker++) {
+      if (Atomics.load(this.i32, WORKERS + worker) !== 0) this.ringWorker(worker);
+    }
+  }
+
+  // ---- reading
+
+  /** Are there new records for this worker? */
+  hasNews(): boolean {
+    return this.copyStart < this.copyEnd || Atomics.load(this.i32, VERSION) !== this.seenVersion;
+  }
+
+  /** Calls `show` for about 64 KiB of records, oldest first. It must not throw. */
+  read(show: (record: LogRecord) => void): number {
+    const version = Atomics.load(this.i32, VERSION);
+    const outcome = this.fetch();
+    if (outcome === READ_LOST) return READ_LOST;
+    this.showCopied(show);
+    if (outcome === READ_MORE) return READ_MORE;
+    this.seenVersion = version;
+    return READ_ALL;
+  }
+
+  /** Copies the next bytes from the ring: at least one whole record, if there is one. */
+  private fetch(): number {
+    const wantBytes = this.missingBytes();
+    const have = this.copyEnd - this.copyStart;
+    this.roomFor(have + wantBytes);
+    for (;;) {
+      lockWord(this.i32, LOCK);
+      const head = this.f64[HEAD];
+      const lost = head - this.cursor > this.ring.length;
+      const bytes = lost ? 0 : Math.min(head - this.cursor, SLICE_BYTES, this.copy.length - this.copyEnd);
+      if (bytes > 0) this.take(bytes);
+      if (lost) {
+        this.lostFrom = this.cursor - (this.copyEnd - this.copyStart);
+        this.cursor = head;
+      }
+      unlockWord(this.i32, LOCK);
+      if (lost) {
+        this.copyStart = this.copyEnd = 0;
+        return READ_LOST;
+      }
+      if (this.cursor === head) return READ_ALL;
+      const missing = this.missingBytes();
+      if (missing <= 0) return READ_MORE;
+      this.roomFor(this.copyEnd - this.copyStart + missing);
+    }
+  }
+
+  private take(bytes: number): void {
+    const at = this.cursor % this.ring.length;
+    const first = Math.min(bytes, this.ring.length - at);
+    this.ring.copy(this.copy, this.copyEnd, at, at + first);
+    if (first < bytes) this.ring.copy(this.copy, this.copyEnd + first, 0, bytes - first);
+    this.copyEnd += bytes;
+    this.cursor += bytes;
+  }
+
+  /** Missing bytes of the first copied record. */
+  private missingBytes(): number {
+    const have = this.copyEnd - this.copyStart;
+    if (have < RECORD_HEADER_BYTES) return SLICE_BYTES;
+    return this.copy.readUInt32LE(this.copyStart) - have;
+  }
+
+  /** Moves the copied bytes to the front of a buffer with room for `bytes`. */
+  private roomFor(bytes: number): void {
+    const have = this.copyEnd - this.copyStart;
+    const room = Math.max(bytes, SLICE_BYTES * 2);
+    const isRight = this.copy.length >= room && (this.copy.length <= KEPT_BYTES || room > KEPT_BYTES);
+    const into = isRight ? this.copy : Buffer.allocUnsafeSlow(room);
+    this.copy.copy(into, 0, this.copyStart, this.copyEnd);
+    this.copy = into;
+    this.copyStart = 0;
+    this.copyEnd = have;
+  }
+
+  private showCopied(show: (record: LogRecord) => void): void {
+    const { record, copy } = this;
+    record.buf = copy;
+    while (this.copyEnd - this.copyStart >= RECORD_HEADER_BYTES) {
+      const at = this.copyStart;
+      const bytes = copy.readUInt32LE(at);
+      if (bytes > this.copyEnd - at) break;
+      record.position = this.cursor - (this.copyEnd - at);
+      record.kind = copy.readUInt32LE(at + KIND);
+      record.shard = copy.readInt32LE(at + SHARD);
+      record.number = copy.readInt32LE(at + NUMBER);
+      record.extra = copy.readDoubleLE(at + EXTRA);
+      record.aStart = at + RECORD_HEADER_BYTES;
+      record.aEnd = record.bStart = record.aStart + copy.readUInt32LE(at + A_BYTES);
+      record.bEnd = record.bStart + copy.readUInt32LE(at + B_BYTES);
+      this.copyStart = at + bytes;
+      show(record);
+    }
+  }
+}

@@ -1,0 +1,117 @@
+/**
+ * Keyspace events. A record in the event log has database, key and event. The reader turns it into messages on the channels
+ * `__keyspace@<db>__:<key>` and `__keyevent@<db>__:<event>`.
+ */
+
+import { ReplyWriter } from '../../resp/reply-writer.ts';
+import { EVENT_CLASS, KEY_EVENTS, type KeyEvent } from '../../storage/keyspace/key-events.ts';
+import type { NodeShare } from '../../storage/shard/topology.ts';
+import type { EventLog, LogRecord } from './event-log.ts';
+import { type SubscriptionRegistry, TOPIC } from './subscription-registry.ts';
+
+/** Bits for the two channels (letters K and E). They do not overlap with EVENT_CLASS. */
+const CHANNELS = { keyspace: 1, keyevent: 2 } as const;
+const CHANNEL_BITS = CHANNELS.keyspace | CHANNELS.keyevent;
+
+const LETTERS: readonly [letter: string, bit: number][] = [
+  ['K', CHANNELS.keyspace],
+  ['E', CHANNELS.keyevent],
+  ['g', EVENT_CLASS.generic],
+  ['$', EVENT_CLASS.string],
+  ['l', EVENT_CLASS.list],
+  ['s', EVENT_CLASS.set],
+  ['h', EVENT_CLASS.hash],
+  ['z', EVENT_CLASS.sortedSet],
+  ['x', EVENT_CLASS.expired],
+  ['e', EVENT_CLASS.evicted],
+  ['t', EVENT_CLASS.stream],
+  ['d', 0],
+  ['n', EVENT_CLASS.newKey],
+  ['m', EVENT_CLASS.miss],
+];
+/** The letter A: all classes except misses and new keys. */
+const ALL_LETTERS = 'g$lshzxetd';
+
+/** Parses notify-keyspace-events to bits of EVENT_CLASS and CHANNELS. 0: no events. */
+export function eventBitsOf(setting: string): number {
+  const letters = setting.replace('A', ALL_LETTERS);
+  let bits = 0;
+  for (const [letter, bit] of LETTERS) if (letters.includes(letter)) bits |= bit;
+  const channels = bits & CHANNEL_BITS;
+  return channels === 0 || bits === channels ? 0 : bits;
+}
+
+/** Appends an event of the key bytes[start, end), if `bits` (from eventBitsOf) include its class and somebody has subscribed to it. */
+export function appendKeyEvent(
+  registry: SubscriptionRegistry,
+  log: EventLog,
+  bits: number,
+  shard: number,
+  db: number,
+  event: KeyEvent,
+  bytes: Buffer,
+  start: number,
+  end: number,
+): void {
+  if ((bits & event.classBit) === 0) return;
+  channels.rewind(0);
+  if ((bits & CHANNELS.keyspace) !== 0) writeKeyspaceChannel(channels, db, bytes, start, end);
+  const middle = channels.pos;
+  if ((bits & CHANNELS.keyevent) !== 0) writeKeyeventChannel(channels, db, NAMES[event.index]);
+  const extra = event.index * 4 + (bits & CHANNEL_BITS);
+  registry.publishKeyEvent(log, channels.buf, middle, channels.pos, shard, db, extra, bytes, start, end);
+}
+
+const channels = new ReplyWriter(1024);
+/** By database: how the names of the two channels begin. */
+const keyspacePrefixes: Buffer[] = [];
+const keyeventPrefixes: Buffer[] = [];
+
+function writeKeyspaceChannel(out: ReplyWriter, db: number, key: Buffer, start: number, end: number): void {
+  const prefix = (keyspacePrefixes[db] ??= Buffer.from(`__keyspace@${db}__:`));
+  out.raw(prefix, 0, prefix.length);
+  out.raw(key, start, end);
+}
+
+function writeKeyeventChannel(out: ReplyWriter, db: number, name: Buffer): void {
+  const prefix = (keyeventPrefixes[db] ??= Buffer.from(`__keyevent@${db}__:`));
+  out.raw(prefix, 0, prefix.length);
+  out.raw(name, 0, name.length);
+}
+
+/**
+ * Does a node of cluster-ports send an event of this shard for the subscription `name`? Cluster clients subscribe at all nodes and need each
+ * event once. To the channel of a single key they subscribe at the node that their map names for the key.
+ */
+export function isForNode(share: NodeShare | null, topic: number, name: string, shard: number): boolean {
+  if (share === null) return true;
+  return (topic === TOPIC.channel && name.startsWith('__keyspace@') ? share.hasOwned : share.counts)[shard];
+}
+
+export type DeliverOn = (
+  record: LogRecord,
+  channel: Buffer,
+  channelStart: number,
+  channelEnd: number,
+  message: Buffer,
+  start: number,
+  end: number,
+) => void;
+
+const NAMES: readonly Buffer[] = KEY_EVENTS.map((event) => Buffer.from(event.name, 'latin1'));
+
+/** Calls `deliver` for each message of a keyspace event. `scratch`: a buffer for channel names. */
+export function writeKeyEvent(record: LogRecord, scratch: ReplyWriter, deliver: DeliverOn): void {
+  const name = NAMES[Math.floor(record.extra / 4)];
+  const { buf, aStart, aEnd } = record;
+  if ((record.extra & CHANNELS.keyspace) !== 0) {
+    scratch.rewind(0);
+    writeKeyspaceChannel(scratch, record.number, buf, aStart, aEnd);
+    deliver(record, scratch.buf, 0, scratch.pos, name, 0, name.length);
+  }
+  if ((record.extra & CHANNELS.keyevent) !== 0) {
+    scratch.rewind(0);
+    writeKeyeventChannel(scratch, record.number, name);
+    deliver(record, scratch.buf, 0, scratch.pos, buf, aStart, aEnd);
+  }
+}

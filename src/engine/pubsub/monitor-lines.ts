@@ -1,0 +1,77 @@
+/** The lines of MONITOR: `+seconds.micros [db address] "argument" …`. */
+import type { Args } from '../../resp/args.ts';
+import { EVENT, type EventLog, MONITOR_TOPIC } from './event-log.ts';
+
+const REDACTED = '(redacted)';
+const SPACE = 32;
+const QUOTE = 34;
+const ESCAPES: Record<number, string> = {
+  7: '\\a',
+  8: '\\b',
+  9: '\\t',
+  10: '\\n',
+  13: '\\r',
+  34: '\\"',
+  92: '\\\\',
+};
+/** Notation of each byte between quotes. */
+const SHOWN: readonly string[] = Array.from({ length: 256 }, (_, byte) => {
+  const escaped = ESCAPES[byte];
+  if (escaped !== undefined) return escaped;
+  return byte >= 32 && byte < 127 ? String.fromCharCode(byte) : `\\x${byte.toString(16).padStart(2, '0')}`;
+});
+
+/** The bytes of an argument between its quotes. */
+function shownBytes({ buf, starts, ends }: Args, arg: number): number {
+  let bytes = 0;
+  for (let i = starts[arg]; i < ends[arg]; i++) bytes += SHOWN[buf[i]].length;
+  return bytes;
+}
+
+/** Writes what stands between the quotes to `line` at `offset`, and returns the offset behind it. */
+function writeShown({ buf, starts, ends }: Args, arg: number, line: Buffer, offset: number): number {
+  for (let i = starts[arg]; i < ends[arg]; i++) {
+    const shown = SHOWN[buf[i]];
+    for (let k = 0; k < shown.length; k++) line[offset++] = shown.charCodeAt(k);
+  }
+  return offset;
+}
+
+/** The monitors have been given up in the present burst of this thread. */
+let isOverrun = false;
+
+/**
+ * Appends the line for a command, unless it is too long for the log. `origin`: address of the client, or 'lua'. In a burst the monitors are
+ * closed instead, so that their lines do not overwrite the records of other clients.
+ */
+export function appendMonitorLine(
+  log: EventLog,
+  micros: number,
+  db: number,
+  origin: string,
+  args: Args,
+  isSecret: (arg: number) => boolean,
+): void {
+  if (log.isInBurst && !isOverrun) log.append(EVENT.overrun, -1, MONITOR_TOPIC, 0, args.buf, 0, 0);
+  isOverrun = log.isInBurst;
+  if (isOverrun) return;
+  const seconds = Math.floor(micros / 1_000_000);
+  const head = `+${seconds}.${String(micros - seconds * 1_000_000).padStart(6, '0')} [${db} ${origin.replace(/[\r\n]/g, ' ')}]`;
+  // The length is known before anything is allocated: as a string, the line of a long value would exhaust the heap.
+  let bytes = head.length + '\r\n'.length;
+  for (let arg = 0; arg < args.count; arg++) {
+    if (!isSecret(arg) && args.length(arg) > log.maxBytes) return;
+    bytes += ' ""'.length + (isSecret(arg) ? REDACTED.length : shownBytes(args, arg));
+    if (bytes > log.maxBytes) return;
+  }
+  const line = Buffer.allocUnsafe(bytes);
+  let offset = line.write(head, 'latin1');
+  for (let arg = 0; arg < args.count; arg++) {
+    line[offset++] = SPACE;
+    line[offset++] = QUOTE;
+    offset = isSecret(arg) ? offset + line.write(REDACTED, offset) : writeShown(args, arg, line, offset);
+    line[offset++] = QUOTE;
+  }
+  line.write('\r\n', offset);
+  log.append(EVENT.monitor, -1, 0, 0, line, 0, bytes);
+}

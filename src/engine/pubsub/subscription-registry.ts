@@ -1,0 +1,385 @@
+/**
+ * The subscriptions of all workers, in shared memory: how many connections of each worker have subscribed to each channel, pattern and
+ * shard channel. PUBLISH takes its reply from these counts. Each worker knows its connections (local-subscribers.ts).
+ *
+ * Writers also learn here whether anybody wants a keyspace event, or the change of a key with a tracked prefix.
+ *
+ *   control   Int32: lock | roots of the tables | their counts of names | channels of keyspace events | prefixes of each length
+ *   arena     entries: hash, bytes of the name, topic, 1: overrun, position of the last record + 1 (two words), one count per worker, name
+ *
+ * Invariant 1: tables and arena are read and changed under the lock only. It is taken after all latches and before the log's lock.
+ * Invariant 2: a message is appended to the log under the same hold of the lock that counts its receivers, and a subscription begins at the
+ *   head of the log under its own hold. So exactly the counted connections receive the message, unless they unsubscribe before.
+ * Invariant 3: an entry knows the last record that was appended for it. So a worker that has lost records knows whose they were.
+ * Invariant 4: a name that is *overrun* gets no records until it has a new subscriber. EVENT.overrun has the earlier ones closed.
+ */
+import { Arena, type ArenaMemory, createArenaMemory } from '../../../native-free-shm/arena.ts';
+import { HalfSipHash } from '../../../native-free-shm/half-siphash.ts';
+import { HashTable } from '../../../native-free-shm/hash-table.ts';
+import { lockWord, underWordLock, unlockWord } from '../../../native-free-shm/word-lock.ts';
+import { globMatch } from '../../storage/keyspace/glob.ts';
+import { EVENT, type EventLog, RECORD_HEADER_BYTES } from './event-log.ts';
+
+/** Kinds of subscriptions. */
+export const TOPIC = { channel: 0, pattern: 1, shardChannel: 2 } as const;
+/** The prefixes of CLIENT TRACKING BCAST. They are registered with their first MAX_PREFIX_BYTES. */
+export const PREFIX_TOPIC = 3;
+export const MAX_PREFIX_BYTES = 255;
+/** Patterns that may match keyspace events have a table of their own, so that other patterns cost a write nothing. */
+const EVENT_PATTERNS = 4;
+const TABLES = 5;
+const EVENT_CHANNEL_START = '__key';
+
+const LOCK = 0;
+const ROOTS = 1;
+const COUNTS = ROOTS + TABLES;
+const EVENT_CHANNELS = COUNTS + TABLES;
+const PREFIX_LENGTHS = 16;
+const CONTROL_WORDS = PREFIX_LENGTHS + MAX_PREFIX_BYTES + 1;
+
+const ENTRY_TOPIC = 2;
+const IS_OVERRUN = 3;
+const LAST_HIGH = 4;
+const LAST_LOW = 5;
+const LOW_RANGE = 2 ** 30;
+const COUNT_WORDS_AT = 6;
+/** The same limit as for keys. */
+export const MAX_NAME_BYTES = (1 << 24) - 2;
+const OFFSET_MASK = 0x3ffffff;
+/** Address space for names. */
+const ARENA_BYTES = 2 ** 30;
+
+export interface RegistryMemory {
+  control: SharedArrayBuffer;
+  arena: ArenaMemory;
+}
+
+export function createRegistry(workers: number, arenaBytes = ARENA_BYTES): RegistryMemory {
+  const memory = { control: new SharedArrayBuffer(CONTROL_WORDS * 4), arena: createArenaMemory(arenaBytes) };
+  const words = new Int32Array(memory.control);
+  const table = new HashTable(new Arena(memory.arena), keyBytesAt(workers), keyBytesAt(workers));
+  for (let topic = 0; topic < TABLES; topic++) words[ROOTS + topic] = table.create();
+  return memory;
+}
+
+function keyBytesAt(workers: number): number {
+  return (COUNT_WORDS_AT + workers) * 4;
+}
+
+/** Returns false only if the pattern cannot match a channel of keyspace events. */
+function mayMatchEvents(pattern: Buffer): boolean {
+  const [literal] = pattern.toString('latin1', 0, EVENT_CHANNEL_START.length).split(/[*?[\\]/);
+  return EVENT_CHANNEL_START.startsWith(literal);
+}
+
+function isEventChannel(name: Buffer): boolean {
+  return name.toString('latin1', 0, EVENT_CHANNEL_START.length) === EVENT_CHANNEL_START;
+}
+
+function tableOf(topic: number, name: Buffer): number {
+  return topic === TOPIC.pattern && mayMatchEvents(name) ? EVENT_PATTERNS : topic;
+}
+
+export class SubscriptionRegistry {
+  private readonly words: Int32Array;
+  private readonly arena: Arena;
+  private readonly table: HashTable;
+  private readonly hasher: HalfSipHash;
+  private readonly worker: number;
+  private readonly workers: number;
+  private readonly nameAt: number;
+  /** The entries that the next record is for, in the first `matchCount` places. */
+  private readonly matches: number[] = [];
+  private matchCount = 0;
+  /** By entry: the bytes that it has taken of the log since this thread's burst began. */
+  private readonly burstBytes = new Map<number, number>();
+
+  constructor(memory: RegistryMemory, worker: number, workers: number, hashKey: [number, number]) {
+    this.words = new Int32Array(memory.control);
+    this.arena = new Arena(memory.arena);
+    this.nameAt = keyBytesAt(workers);
+    this.table = new HashTable(this.arena, this.nameAt, this.nameAt);
+    this.hasher = new HalfSipHash(hashKey[0], hashKey[1]);
+    this.worker = worker;
+    this.workers = workers;
+  }
+
+  /** Number of names of this topic that have subscribers. Takes no lock. */
+  names(topic: number): number {
+    return this.words[COUNTS + topic] + (topic === TOPIC.pattern ? this.words[COUNTS + EVENT_PATTERNS] : 0);
+  }
+
+  /** Does any channel or pattern have subscribers? Takes no lock. */
+  get anyChannel(): boolean {
+    return this.names(TOPIC.channel) !== 0 || this.names(TOPIC.pattern) !== 0;
+  }
+
+  /** Adds a subscription of a connection of this worker. Returns the head of the log at this moment; -1: no memory. */
+  add(topic: number, name: Buffer, log: EventLog): number {
+    lockWord(this.words, LOCK);
+    const added = this.adjust(topic, name, 1);
+    const head = added ? log.head() : -1;
+    unlockWord(this.words, LOCK);
+    return head;
+  }
+
+  /** Removes a subscription of a connection of this worker. */
+  remove(topic: number, name: Buffer): void {
+    lockWord(this.words, LOCK);
+    this.adjust(topic, name, -1);
+    unlockWord(this.words, LOCK);
+  }
+
+  private adjust(topic: number, name: Buffer, by: number): boolean {
+    const { table, arena, words } = this;
+    const root = words[ROOTS + tableOf(topic, name)];
+    const hash = this.hasher.hash(name, 0, name.length);
+    let entry = table.find(root, hash, name, 0, name.length);
+    if (entry === 0) {
+      if (!arena.reserve(table.growthBytes(root, 1) + this.nameAt + name.length + 64)) return false;
+      entry = this.create(root, hash, name);
+      this.setWord(entry, ENTRY_TOPIC, topic);
+      this.countName(topic, name, 1);
+    }
+    if (by > 0) this.setWord(entry, IS_OVERRUN, 0);
+    const counts = this.countsOf(entry);
+    arena.i32[entry >>> 26][counts + this.worker] += by;
+    if (by > 0 || this.receivers(entry) > 0) return true;
+    table.remove(root, hash, entry);
+    arena.release(entry);
+    this.countName(topic, name, -1);
+    return true;
+  }
+
+  private countName(topic: number, name: Buffer, by: number): void {
+    const { words } = this;
+    Atomics.add(words, COUNTS + tableOf(topic, name), by);
+    if (topic === PREFIX_TOPIC) words[PREFIX_LENGTHS + name.length] += by;
+    if (topic === TOPIC.channel && isEventChannel(name)) Atomics.add(words, EVENT_CHANNELS, by);
+  }
+
+  private create(root: number, hash: number, name: Buffer): number {
+    const { arena } = this;
+    const entry = arena.allocateZeroed(this.nameAt + name.length);
+    const at = (entry & OFFSET_MASK) << 2;
+    const i32 = arena.i32[entry >>> 26];
+    i32[at] = hash;
+    i32[at + 1] = name.length;
+    name.copy(arena.buf[entry >>> 26], (at << 2) + this.nameAt);
+    this.table.insert(root, hash, entry);
+    return entry;
+  }
+
+  /** Int32 index of the first count of an entry. */
+  private countsOf(entry: number): number {
+    return ((entry & OFFSET_MASK) << 2) + COUNT_WORDS_AT;
+  }
+
+  private receivers(entry: number): number {
+    const i32 = this.arena.i32[entry >>> 26];
+    const at = this.countsOf(entry);
+    let sum = 0;
+    for (let worker = 0; worker < this.workers; worker++) sum += i32[at + worker];
+    return sum;
+  }
+
+  /** The position of the last record that was appended for the subscribers of a name; -1: there was none. */
+  lastRecord(topic: number, name: Buffer): number {
+    lockWord(this.words, LOCK);
+    const entry = this.find(tableOf(topic, name), name, 0, name.length);
+    const position = entry === 0 ? -1 : this.word(entry, LAST_HIGH) * LOW_RANGE + this.word(entry, LAST_LOW) - 1;
+    unlockWord(this.words, LOCK);
+    return position;
+  }
+
+  /** Number of connections of all workers that have subscribed to this channel or shard channel. */
+  count(topic: number, buf: Buffer, start: number, end: number): number {
+    lockWord(this.words, LOCK);
+    const entry = this.find(topic, buf, start, end);
+    const receivers = entry === 0 ? 0 : this.receivers(entry);
+    unlockWord(this.words, LOCK);
+    return receivers;
+  }
+
+  // ---- appending records that somebody wants
+
+  /**
+   * Publishes a message on a channel or shard channel. Returns the number of receivers. Without any, or with `log` null, nothing is
+   * appended. Name and message together must not exceed `log.maxBytes`. `shard` is as in the log's records.
+   */
+  publish(
+    isShard: boolean,
+    log: EventLog | null,
+    buf: Buffer,
+    nameStart: number,
+    nameEnd: number,
+    start: number,
+    end: number,
+    shard = -1,
+  ): number {
+    if (isShard ? this.names(TOPIC.shardChannel) === 0 : !this.anyChannel) return 0;
+    this.lockForMatches();
+    this.matchName(isShard ? TOPIC.shardChannel : TOPIC.channel, buf, nameStart, nameEnd);
+    if (!isShard) {
+      this.matchPatterns(TOPIC.pattern, buf, nameStart, nameEnd);
+      this.matchPatterns(EVENT_PATTERNS, buf, nameStart, nameEnd);
+    }
+    let receivers = 0;
+    for (let i = 0; i < this.matchCount; i++) receivers += this.receivers(this.matches[i]);
+    if (log !== null && this.admit(log, nameEnd - nameStart + end - start)) {
+      const kind = isShard ? EVENT.shardMessage : EVENT.message;
+      this.noteRecord(log.append(kind, shard, 0, 0, buf, nameStart, nameEnd, buf, start, end));
+    }
+    unlockWord(this.words, LOCK);
+    return receivers;
+  }
+
+  /** True if a subscription may cover channels of keyspace events. Takes no lock. */
+  get anyKeyEvents(): boolean {
+    return this.words[EVENT_CHANNELS] !== 0 || this.words[COUNTS + EVENT_PATTERNS] !== 0;
+  }
+
+  /**
+   * Appends an EVENT.keyEvent for key[start, end) if one of its channels has a subscriber. Their names are channels[0, middle) and
+   * channels[middle, channelsEnd); an empty one is not in use.
+   */
+  publishKeyEvent(
+    log: EventLog,
+    channels: Buffer,
+    middle: number,
+    channelsEnd: number,
+    shard: number,
+    db: number,
+    extra: number,
+    key: Buffer,
+    start: number,
+    end: number,
+  ): void {
+    this.lockForMatches();
+    this.matchEventChannel(channels, 0, middle);
+    this.matchEventChannel(channels, middle, channelsEnd);
+    if (this.admit(log, end - start)) this.noteRecord(log.append(EVENT.keyEvent, shard, db, extra, key, start, end));
+    unlockWord(this.words, LOCK);
+  }
+
+  /** Appends an EVENT.invalidate for key[start, end) if a client tracks a prefix of it. Returns true if it did. */
+  publishChange(
+    log: EventLog,
+    shard: number,
+    hash: number,
+    by: number,
+    key: Buffer,
+    start: number,
+    end: number,
+  ): boolean {
+    this.lockForMatches();
+    const maxLength = Math.min(end - start, MAX_PREFIX_BYTES);
+    for (let length = 0; length <= maxLength; length++)
+      if (this.words[PREFIX_LENGTHS + length] !== 0) this.matchName(PREFIX_TOPIC, key, start, start + length);
+    const isWanted = this.admit(log, end - start);
+    if (isWanted) this.noteRecord(log.append(EVENT.invalidate, shard, hash, by, key, start, end));
+    unlockWord(this.words, LOCK);
+    return isWanted;
+  }
+
+  private lockForMatches(): void {
+    lockWord(this.words, LOCK);
+    this.matchCount = 0;
+  }
+
+  private matchEventChannel(buf: Buffer, start: number, end: number): void {
+    if (start === end) return;
+    if (this.words[EVENT_CHANNELS] !== 0) this.matchName(TOPIC.channel, buf, start, end);
+    this.matchPatterns(EVENT_PATTERNS, buf, start, end);
+  }
+
+  private matchName(topic: number, buf: Buffer, start: number, end: number): void {
+    const entry = this.find(topic, buf, start, end);
+    if (entry !== 0) this.matches[this.matchCount++] = entry;
+  }
+
+  private matchPatterns(table: number, buf: Buffer, start: number, end: number): void {
+    if (this.words[COUNTS + table] === 0) return;
+    this.forEach(table, (entry) => {
+      const at = this.nameStart(entry);
+      const bytes = this.arena.buf[entry >>> 26];
+      if (globMatch(bytes, at, at + this.nameBytes(entry), buf, start, end, false))
+        this.matches[this.matchCount++] = entry;
+    });
+  }
+
+  /** Returns true if a match wants a record with `bytes` of payload. In a burst it first gives up the names that take too much of the log. */
+  private admit(log: EventLog, bytes: number): boolean {
+    const { burstBytes } = this;
+    const { isInBurst } = log;
+    if (!isInBurst && burstBytes.size > 0) burstBytes.clear();
+    let isWanted = false;
+    for (let i = 0; i < this.matchCount; i++) {
+      const entry = this.matches[i];
+      if (this.word(entry, IS_OVERRUN) !== 0) continue;
+      const used = isInBurst ? (burstBytes.get(entry) ?? 0) + RECORD_HEADER_BYTES + bytes : 0;
+      if (isInBurst) burstBytes.set(entry, used);
+      if (isInBurst && used > log.burstRoom / 2) this.overrun(log, entry);
+      else isWanted = true;
+    }
+    return isWanted;
+  }
+
+  private overrun(log: EventLog, entry: number): void {
+    const at = this.nameStart(entry);
+    const name = this.arena.buf[entry >>> 26];
+    const topic = this.word(entry, ENTRY_TOPIC);
+    this.setWord(entry, IS_OVERRUN, 1);
+    this.setLastRecord(entry, log.append(EVENT.overrun, -1, topic, 0, name, at, at + this.nameBytes(entry)));
+  }
+
+  private noteRecord(position: number): void {
+    for (let i = 0; i < this.matchCount; i++) this.setLastRecord(this.matches[i], position);
+  }
+
+  // ---- entries
+
+  private setLastRecord(entry: number, position: number): void {
+    const high = Math.floor((position + 1) / LOW_RANGE);
+    this.setWord(entry, LAST_HIGH, high);
+    this.setWord(entry, LAST_LOW, position + 1 - high * LOW_RANGE);
+  }
+
+  private find(table: number, buf: Buffer, start: number, end: number): number {
+    return this.table.find(this.words[ROOTS + table], this.hasher.hash(buf, start, end), buf, start, end);
+  }
+
+  private word(entry: number, index: number): number {
+    return this.arena.i32[entry >>> 26][((entry & OFFSET_MASK) << 2) + index];
+  }
+
+  private setWord(entry: number, index: number, value: number): void {
+    this.arena.i32[entry >>> 26][((entry & OFFSET_MASK) << 2) + index] = value;
+  }
+
+  private nameStart(entry: number): number {
+    return ((entry & OFFSET_MASK) << 4) + this.nameAt;
+  }
+
+  private nameBytes(entry: number): number {
+    return this.arena.i32[entry >>> 26][((entry & OFFSET_MASK) << 2) + 1] & 0xffffff;
+  }
+
+  private forEach(topic: number, visit: (entry: number) => void): void {
+    let cursor = 0;
+    do cursor = this.table.scan(this.words[ROOTS + topic], cursor, visit);
+    while (cursor !== 0);
+  }
+
+  /** Calls `visit` for each name of a topic that has subscribers. It runs under the lock, and the bytes are valid during the call. */
+  forEachName(topic: number, visit: (bytes: Buffer, start: number, end: number) => void): void {
+    const visitEntry = (entry: number): void => {
+      const at = this.nameStart(entry);
+      visit(this.arena.buf[entry >>> 26], at, at + this.nameBytes(entry));
+    };
+    underWordLock(this.words, LOCK, () => {
+      this.forEach(topic, visitEntry);
+      if (topic === TOPIC.pattern) this.forEach(EVENT_PATTERNS, visitEntry);
+    });
+  }
+}

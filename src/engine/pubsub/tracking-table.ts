@@ -1,0 +1,160 @@
+/**
+ * Tracked keys (CLIENT TRACKING) in shared memory. Each shard has a table from the hash of a key to the workers whose clients have read it.
+ * A command that changes a key removes it here and appends an invalidation to the event log. The workers know the clients and the names of
+ * the keys (tracking-clients.ts). Keys with equal hashes are invalidated together, which costs clients an extra read but is always correct.
+ *
+ *   table of a shard    slots of three Int32: hash | workers 0 … 31 | workers 32 … 63        both 0: a free slot
+ *   counts              16 Int32 per shard: keys in its table | slot where eviction continues
+ *
+ * Linear probing. Removing a key moves later slots back, so there are no tombstones.
+ *
+ * Invariant 1: a shard's table is read and changed under the latch of that shard only. Its count may be read without.
+ * Invariant 2: a key is registered under the same hold of the latch that reads it, and invalidated under the same hold that changes it. So
+ *   a client either reads the new value, or the change finds its key here.
+ */
+import { sharedBytes, wordsOf } from '../../../native-free-shm/shared-bytes.ts';
+
+const SLOT_WORDS = 3;
+const LINE_WORDS = 16;
+const COUNT = 0;
+const HAND = 1;
+/** Slots of one shard's table. The system commits their memory when they are used. */
+const SLOTS = 1 << 21;
+const FULL_AT = SLOTS / 2;
+
+export interface TrackingMemory {
+  tables: SharedArrayBuffer[];
+  counts: SharedArrayBuffer;
+  /** 16 Int32 per worker: see TRACKED. */
+  clients: SharedArrayBuffer;
+}
+
+/** Figures of a worker: clients with tracking, pairs of key and client, prefixes. */
+export const TRACKED = { clients: 0, items: 1, prefixes: 2 } as const;
+const WORKER_WORDS = 16;
+
+export function createTrackingTable(workers: number, shards: number): TrackingMemory {
+  return {
+    tables: Array.from({ length: shards }, () => sharedBytes(SLOTS * SLOT_WORDS * 4)),
+    counts: new SharedArrayBuffer(shards * LINE_WORDS * 4),
+    clients: new SharedArrayBuffer(workers * WORKER_WORDS * 4),
+  };
+}
+
+export class TrackingTable {
+  private readonly tables: readonly Int32Array[];
+  private readonly counts: Int32Array;
+  private readonly clients: Int32Array;
+  private readonly slots: number;
+
+  constructor(memory: TrackingMemory) {
+    this.tables = memory.tables.map((table) => wordsOf(table));
+    this.counts = new Int32Array(memory.counts);
+    this.clients = new Int32Array(memory.clients);
+    this.slots = this.tables[0].length / SLOT_WORDS;
+  }
+
+  /** Keys in the table of a shard. Needs no latch. */
+  countOf(shard: number): number {
+    return this.counts[shard * LINE_WORDS + COUNT];
+  }
+
+  /** Keys in all tables. Needs no latch, so the sum may be slightly outdated. */
+  keys(): number {
+    let sum = 0;
+    for (let shard = 0; shard < this.tables.length; shard++) sum += this.countOf(shard);
+    return sum;
+  }
+
+  /** Adds to a worker's figure (TRACKED). Only that worker's thread may call it. */
+  addTo(worker: number, figure: number, by: number): void {
+    this.clients[worker * WORKER_WORDS + figure] += by;
+  }
+
+  /** Sum of a figure over all workers. */
+  figure(figure: number): number {
+    let sum = 0;
+    for (let at = figure; at < this.clients.length; at += WORKER_WORDS) sum += this.clients[at];
+    return sum;
+  }
+
+  // ---- under the shard's latch
+
+  /** True: a key must be evicted before another one is registered. */
+  isFull(shard: number): boolean {
+    return this.countOf(shard) >= FULL_AT;
+  }
+
+  /** A client of this worker reads the key with this hash. */
+  register(shard: number, hash: number, worker: number): void {
+    const table = this.tables[shard];
+    const at = this.slotOf(table, hash);
+    if ((table[at + 1] | table[at + 2]) === 0) {
+      table[at] = hash;
+      this.counts[shard * LINE_WORDS + COUNT]++;
+    }
+    table[at + 1 + (worker >>> 5)] |= 1 << (worker & 31);
+  }
+
+  /** Removes the key with this hash. False: no client has read it. */
+  take(shard: number, hash: number): boolean {
+    if (this.countOf(shard) === 0) return false;
+    const table = this.tables[shard];
+    const at = this.slotOf(table, hash);
+    if ((table[at + 1] | table[at + 2]) === 0) return false;
+    this.free(shard, at / SLOT_WORDS);
+    return true;
+  }
+
+  /** Empties a shard's table, for FLUSHALL: its invalidation names no keys. */
+  clear(shard: number): void {
+    if (this.countOf(shard) === 0) return;
+    this.tables[shard].fill(0);
+    this.counts[shard * LINE_WORDS + COUNT] = 0;
+  }
+
+  /** Removes any key and returns its hash; null: the table is empty. */
+  evict(shard: number): number | null {
+    if (this.countOf(shard) === 0) return null;
+    const table = this.tables[shard];
+    const hand = shard * LINE_WORDS + HAND;
+    let slot = this.counts[hand];
+    while ((table[slot * SLOT_WORDS + 1] | table[slot * SLOT_WORDS + 2]) === 0) slot = (slot + 1) % this.slots;
+    this.counts[hand] = slot;
+    const hash = table[slot * SLOT_WORDS];
+    this.free(shard, slot);
+    return hash;
+  }
+
+  /** Int32 index of the slot with this hash, or of the free slot where it belongs. */
+  private slotOf(table: Int32Array, hash: number): number {
+    let slot = this.home(hash);
+    for (;;) {
+      const at = slot * SLOT_WORDS;
+      if ((table[at + 1] | table[at + 2]) === 0 || table[at] === hash) return at;
+      slot = (slot + 1) % this.slots;
+    }
+  }
+
+  private home(hash: number): number {
+    return (hash >>> 0) % this.slots;
+  }
+
+  /** Frees a slot and moves back the keys that probing would no longer find. */
+  private free(shard: number, freed: number): void {
+    const table = this.tables[shard];
+    this.counts[shard * LINE_WORDS + COUNT]--;
+    let hole = freed;
+    for (let slot = (hole + 1) % this.slots; ; slot = (slot + 1) % this.slots) {
+      const at = slot * SLOT_WORDS;
+      if ((table[at + 1] | table[at + 2]) === 0) break;
+      const home = this.home(table[at]);
+      // a key stays in its slot if its home is after the hole and not after the slot; slots form a circle
+      const isBehind = hole <= slot ? home > hole && home <= slot : home > hole || home <= slot;
+      if (isBehind) continue;
+      table.copyWithin(hole * SLOT_WORDS, at, at + SLOT_WORDS);
+      hole = slot;
+    }
+    table.fill(0, hole * SLOT_WORDS, (hole + 1) * SLOT_WORDS);
+  }
+}

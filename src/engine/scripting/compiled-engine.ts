@@ -1,0 +1,333 @@
+/**
+ * The script engine: Lua is compiled to JavaScript (src/lua) and calls the server through the table `redis`.
+ *
+ * Invariant 1: when `ScriptHost.call` has returned false, SCRIPT_ENDED is thrown, which no Lua code can catch.
+ */
+
+import type { Library } from '../../lua/compiler/bindings.ts';
+import { compile, HEAP_BYTES_PER_CHARACTER } from '../../lua/compiler/compile.ts';
+import { LuaSyntaxError } from '../../lua/compiler/lexer.ts';
+import { baseFunctions } from '../../lua/library/base-library.ts';
+import { resetJsonSettings } from '../../lua/library/json-library.ts';
+import { seedRandom } from '../../lua/library/math-library.ts';
+import { codeLength, forgetCode } from '../../lua/runtime/code-files.ts';
+import {
+  allocate,
+  BYTES_PER_MEASUREMENT,
+  hasRoom,
+  heapBytes,
+  isHeapFull,
+  resetLimits,
+  run,
+  SCRIPT_ENDED,
+} from '../../lua/runtime/limits.ts';
+import { LuaError, runningLine } from '../../lua/runtime/lua-errors.ts';
+import { first, type LuaFunction, type LuaValue } from '../../lua/runtime/lua-values.ts';
+import { textOfNumber } from '../../lua/runtime/number-texts.ts';
+import { errorOf } from '../../lua/runtime/protected-call.ts';
+import { LuaTable } from '../../lua/runtime/table.ts';
+import type { Args } from '../../resp/args.ts';
+import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import { countedTextOf } from './byte-texts.ts';
+import {
+  type LoadedLibrary,
+  OUTCOME,
+  type ScriptEngine,
+  type ScriptError,
+  type ScriptFailure,
+  type ScriptHost,
+} from './engine.ts';
+import { FunctionLoader, type Registered } from './function-loader.ts';
+import { loadingGlobals, scriptLibrary } from './lua-environment.ts';
+import { IS_COUNTED, RedisLibrary } from './redis-library.ts';
+import { ScriptHeap } from './script-heap.ts';
+import { writeResult } from './script-results.ts';
+
+const SCRIPT = 'user_script';
+const FUNCTION = 'user_function';
+/** While a script runs, the thread serves other clients this often. */
+const LOOK_MS = 1;
+/** Most scripts end before their first look at the clock. */
+const NOT_LOOKED = -1;
+/** Level of the log. */
+const WARNING = 3;
+const LOAD_TIMEOUT = 'ERR Error registering functions: FUNCTION LOAD timeout';
+/** SCRIPT KILL cannot reach the compiler, so it has a timeout. The largest usual source needs a tenth of it. */
+const COMPILE_TIMEOUT_MS = 10_000;
+const COMPILE_TIMEOUT = 'the source takes too long to compile';
+const IS_RUNNING = 'a script is running';
+/** Measured: the least that a compiled script adds to the heap. */
+const BYTES_PER_SCRIPT = 3000;
+/** These are parts of the heap that scripts may use. */
+const CODE_SHARE = 1 / 8;
+const LAZY_TEXT_SHARE = 1 / 8;
+/** The text of an error is copied several times on its way to the client, so a longer one is cut off. */
+const MAX_ERROR_LENGTH = 1024 * 1024;
+
+export interface EngineParts {
+  host: ScriptHost;
+  /** Redis's version, for redis.REDIS_VERSION. */
+  version: string;
+  steadyMs: () => number;
+  /** Each script has the same random numbers, as before Redis 7. */
+  hasFixedRandom?: true;
+}
+
+interface CompiledLibrary {
+  readonly main: LuaFunction;
+  readonly functions: readonly Registered[];
+}
+
+export class CompiledEngine implements ScriptEngine {
+  readonly failure: ScriptFailure = { text: '', line: 0 };
+  readonly error: ScriptError = { isCounted: false };
+  readonly maxCodeBytes: number;
+  isRunning = false;
+  private readonly parts: EngineParts;
+  private readonly heap = new ScriptHeap();
+  private readonly loader = new FunctionLoader();
+  private readonly redis: RedisLibrary;
+  private readonly library: Library;
+  private readonly loading: Library;
+  private readonly scripts = new Map<string, LuaFunction>();
+  private readonly libraries = new Map<string, CompiledLibrary>();
+  private readonly functions = new Map<string, LuaFunction>();
+  private lookedMs = 0;
+  private isCompiling = false;
+  /** When the compiler or the code of a library runs out of time. */
+  private endsMs = Number.POSITIVE_INFINITY;
+
+  constructor(parts: EngineParts) {
+    this.parts = parts;
+    this.redis = new RedisLibrary(parts.host, parts.version, this.loader.register);
+    this.library = scriptLibrary(this.redis.table, this.redis.withoutResults);
+    this.loading = { ...this.library, mainGlobals: loadingGlobals(this.redis.loadTable) };
+    this.maxCodeBytes = Math.floor(this.heap.maxBytes * CODE_SHARE);
+  }
+
+  monotonicMs(): number {
+    return this.parts.steadyMs();
+  }
+
+  /** Compiles under the limits of a script. Returns the chunk's function, or the error. */
+  private compile(source: Buffer, chunk: string, library: Library): LuaFunction | string {
+    if (this.isRunning) return IS_RUNNING;
+    this.heap.limitCachedCode();
+    this.begin();
+    this.isCompiling = true;
+    this.endsMs = this.parts.steadyMs() + COMPILE_TIMEOUT_MS;
+    try {
+      return compile(countedTextOf(source, 0, source.length), chunk, library);
+    } catch (thrown) {
+      if (thrown instanceof LuaSyntaxError) return thrown.message.slice(0, MAX_ERROR_LENGTH);
+      return thrown === SCRIPT_ENDED ? (this.shortage ?? COMPILE_TIMEOUT) : String(this.errorOf(thrown).value);
+    } finally {
+      this.isCompiling = false;
+      this.end();
+    }
+  }
+
+  // ---- scripts
+
+  define(name: string, source: Buffer): number | string {
+    const main = this.compile(source, SCRIPT, this.library);
+    if (typeof main === 'string') return main;
+    this.scripts.set(name, main);
+    return codeBytes(main, source);
+  }
+
+  forgetScript(name: string): void {
+    const main = this.scripts.get(name);
+    if (main !== undefined) forgetCode(main);
+    this.scripts.delete(name);
+  }
+
+  run(name: string, args: Args, firstKey: number, keys: number, reply: ReplyWriter): number {
+    const { globals } = this.library;
+    this.begin();
+    // a function gets no such allowance, because its strings can outlive the call
+    run.lazyBytes = this.heap.maxBytes * LAZY_TEXT_SHARE;
+    try {
+      globals.replace('KEYS', tableOf(args, firstKey, firstKey + keys));
+      globals.replace('ARGV', tableOf(args, firstKey + keys, args.count));
+      return this.answer(first(this.scripts.get(name)!()), reply);
+    } catch (thrown) {
+      return this.fail(thrown);
+    } finally {
+      // functions of libraries have the same globals
+      globals.replace('KEYS', undefined);
+      globals.replace('ARGV', undefined);
+      this.end();
+    }
+  }
+
+  private answer(result: LuaValue, reply: ReplyWriter): number {
+    this.noteCounted(result);
+    writeResult(result, reply, this.redis.resp);
+    return OUTCOME.done;
+  }
+
+  private end(): void {
+    this.isRunning = false;
+    this.endsMs = Number.POSITIVE_INFINITY;
+    this.redis.releaseBuffers();
+    resetLimits();
+  }
+
+  private begin(): void {
+    this.isRunning = true;
+    this.failure.text = '';
+    this.failure.line = 0;
+    this.error.isCounted = false;
+    this.redis.resp = 2;
+    this.lookedMs = NOT_LOOKED;
+    this.hasEnded = false;
+    this.shortage = null;
+    resetLimits(this.mayGoOn);
+    resetJsonSettings();
+    if (this.parts.hasFixedRandom === true) seedRandom(0);
+  }
+
+  /** `ScriptHost.runsOn` has ended the script. */
+  private hasEnded = false;
+  /** Why the script must end although nobody has stopped it. */
+  private shortage: 'not enough memory' | 'stack overflow' | null = null;
+
+  private readonly mayGoOn = (): boolean => {
+    const nowMs = this.parts.steadyMs();
+    if (this.lookedMs === NOT_LOOKED) this.lookedMs = nowMs;
+    if (nowMs - this.lookedMs < LOOK_MS) return true;
+    this.lookedMs = nowMs;
+    // without room for the commands of other clients it could stay there for good
+    this.shortage = isHeapFull() ? 'not enough memory' : hasRoom() ? null : 'stack overflow';
+    run.isInServer = true;
+    this.hasEnded = this.shortage !== null || nowMs > this.endsMs || !(this.isCompiling || this.parts.host.runsOn());
+    run.isInServer = false;
+    if (this.hasEnded && this.shortage === null) this.redis.endLine = runningLine();
+    return !this.hasEnded;
+  };
+
+  /** Notes why a script has failed. Returns its OUTCOME. */
+  private fail(thrown: unknown): number {
+    if (run.isInServer) throw thrown;
+    if (this.shortage !== null) {
+      this.failure.text = `ERR ${this.shortage}`;
+      return OUTCOME.failed;
+    }
+    if (thrown === SCRIPT_ENDED) {
+      this.failure.line = this.redis.endLine;
+      return this.hasEnded ? OUTCOME.stopped : OUTCOME.ended;
+    }
+    const error = this.errorOf(thrown);
+    this.noteCounted(error.value);
+    this.failure.text = textOfError(error);
+    this.failure.line = error.place?.line ?? 0;
+    return OUTCOME.failed;
+  }
+
+  /** A mistake in the compiler or the library ends only the script: outside of the server's own code no data is half changed. */
+  private errorOf(thrown: unknown): LuaError {
+    try {
+      return errorOf(thrown);
+    } catch {
+      this.parts.host.log(WARNING, `Mistake in the script engine: ${thrown instanceof Error ? thrown.stack : thrown}`);
+      return new LuaError('the script engine has made a mistake, see the log');
+    }
+  }
+
+  private noteCounted(value: LuaValue): void {
+    if (value instanceof LuaTable && value.field(IS_COUNTED) === true) this.error.isCounted = true;
+  }
+
+  // ---- functions
+
+  loadLibrary(code: Buffer, timeoutMs: number): LoadedLibrary | string {
+    const main = this.compile(code, FUNCTION, this.loading);
+    if (typeof main === 'string') return `ERR Error compiling function: ${main}`;
+    const heapBefore = heapBytes();
+    const functions = this.register(main, timeoutMs);
+    if (typeof functions === 'string') {
+      forgetCode(main);
+      return functions;
+    }
+    const variableBytes = Math.max(heapBytes() - heapBefore, 0);
+    this.heap.noteCall(variableBytes);
+    return {
+      functions: functions.map(({ name, description, flags }) => ({ name, description, flags })),
+      bytes: codeBytes(main, code) + variableBytes,
+      install: (library) => {
+        this.libraries.set(library, { main, functions });
+        for (const { name, callback } of functions) this.functions.set(name, callback);
+      },
+      discard: () => forgetCode(main),
+    };
+  }
+
+  /** Runs the code of a library. Returns what it has registered, or the error. */
+  private register(main: LuaFunction, timeoutMs: number): Registered[] | string {
+    this.begin();
+    this.endsMs = this.parts.steadyMs() + timeoutMs;
+    try {
+      return this.loader.load(() => void main());
+    } catch (thrown) {
+      if (this.fail(thrown) !== OUTCOME.failed) return LOAD_TIMEOUT;
+      return `ERR Error registering functions: ${this.failure.text}`;
+    } finally {
+      this.end();
+    }
+  }
+
+  forgetLibrary(name: string): void {
+    const library = this.libraries.get(name);
+    if (library === undefined) return;
+    for (const one of library.functions) this.functions.delete(one.name);
+    forgetCode(library.main);
+    this.libraries.delete(name);
+  }
+
+  retainsTooMuch(): boolean {
+    return this.heap.isOverRetained();
+  }
+
+  collectLibraries(): void {
+    this.heap.collect();
+  }
+
+  callFunction(name: string, args: Args, firstKey: number, keys: number, reply: ReplyWriter): number {
+    this.begin();
+    try {
+      const f = this.functions.get(name)!;
+      const result = f(tableOf(args, firstKey, firstKey + keys), tableOf(args, firstKey + keys, args.count));
+      return this.answer(first(result), reply);
+    } catch (thrown) {
+      return this.fail(thrown);
+    } finally {
+      // a call that has looked at the clock or the heap may have allocated any amount
+      const isShort = this.lookedMs === NOT_LOOKED && !run.hasMeasured;
+      this.heap.noteCall(BYTES_PER_MEASUREMENT - (isShort ? run.bytes : 0));
+      this.end();
+    }
+  }
+}
+
+/** Heap that a compiled chunk takes. Its long strings keep the source alive. */
+function codeBytes(main: LuaFunction, source: Buffer): number {
+  return BYTES_PER_SCRIPT + codeLength(main) * HEAP_BYTES_PER_CHARACTER + source.length;
+}
+
+/** Arguments from `start` to before `end`, as an array of strings. */
+function tableOf(args: Args, start: number, end: number): LuaTable {
+  allocate((end - start) * 8);
+  const values = new Array<LuaValue>(end - start);
+  for (let i = start; i < end; i++) values[i - start] = countedTextOf(args.buf, args.starts[i], args.ends[i]);
+  return new LuaTable(values);
+}
+
+function textOfError({ value }: LuaError): string {
+  if (value instanceof LuaTable) {
+    const text = value.field('err');
+    if (typeof text === 'number') return textOfNumber(text);
+    return typeof text === 'string' ? text.slice(0, MAX_ERROR_LENGTH) : 'ERR unknown error';
+  }
+  return `ERR ${(baseFunctions.tostring(value) as string).slice(0, MAX_ERROR_LENGTH)}`;
+}

@@ -1,0 +1,235 @@
+/**
+ * The function libraries as one thread knows them. A thread learns the functions of a library by running its code, and each thread does so
+ * for itself.
+ *
+ * Invariant 1: a library that cannot be loaded stays in the store. The failure is logged, FCALL names it, and the load is tried again.
+ * Invariant 2: only a client's FUNCTION LOAD or RESTORE has Redis's timeout. What was accepted once must also load on a busy machine.
+ * Invariant 3: no library is loaded while a script runs, because the engine runs one thing at a time.
+ */
+import type { Args } from '../../resp/args.ts';
+import { type CachedCode, CodeCache } from './code-cache.ts';
+import type { LibraryFunction, LoadedLibrary, ScriptEngine } from './engine.ts';
+import { libraryName, withoutHeader } from './script-header.ts';
+import type { ScriptStore } from './script-store.ts';
+
+/** The code of a new library has this long to register its functions, as in Redis. */
+const CLIENT_TIMEOUT_MS = 500;
+/** This only ends code that would keep its worker for ever. */
+const STORED_TIMEOUT_MS = 30_000;
+/** A failed load is repeated after this time at the earliest, and takes at most a tenth of the thread's time. */
+const MIN_RETRY_MS = 1000;
+const RETRY_FACTOR = 10;
+/** The heap that this thread needs to know a library or a function, besides their texts. */
+const ENTRY_BYTES = 400;
+const MAX_LOGGED_LENGTH = 500;
+const OUT_OF_ROOM = 'OOM there is no room for another library';
+
+/** A function that FCALL can call. */
+export interface KnownFunction extends LibraryFunction {
+  readonly library: string;
+}
+
+interface KnownLibrary {
+  /** The store's buffer. */
+  code: Buffer;
+  readonly functions: readonly LibraryFunction[];
+}
+
+interface Failure {
+  readonly error: string;
+  /** Monotonic time. */
+  readonly retryMs: number;
+}
+
+function listingBytes(functions: readonly LibraryFunction[]): number {
+  let bytes = ENTRY_BYTES;
+  for (const { name, description } of functions) bytes += ENTRY_BYTES + 2 * name.length + (description?.length ?? 0);
+  return bytes;
+}
+
+export class LoadedLibraries {
+  private readonly store: ScriptStore;
+  private readonly engine: () => ScriptEngine;
+  private readonly warn: (text: string) => void;
+  private seenChanges = 0;
+  private readonly known = new Map<string, KnownLibrary>();
+  /** By name in lower case. */
+  private readonly functions = new Map<string, KnownFunction>();
+  private readonly failures = new Map<string, Failure>();
+  /** The known libraries whose code is in the engine. */
+  private readonly compiled = new CodeCache<CachedCode>((name) => this.engine().forgetLibrary(name));
+  private listedBytes = 0;
+  private maxNameLength = 0;
+
+  constructor(store: ScriptStore, engine: () => ScriptEngine, warn: (text: string) => void) {
+    this.store = store;
+    this.engine = engine;
+    this.warn = warn;
+  }
+
+  get heapBytes(): number {
+    return this.compiled.bytes + this.listedBytes;
+  }
+
+  get functionCount(): number {
+    return this.functions.size;
+  }
+
+  /** Loads libraries that other threads have stored, and removes those that they have deleted. */
+  sync(): void {
+    const { store } = this;
+    store.sync();
+    if (store.libraryChanges === this.seenChanges || this.engine().isRunning) return;
+    this.seenChanges = store.libraryChanges;
+    for (const [name, library] of this.known) {
+      const code = store.libraries.get(name);
+      if (code !== undefined && (code === library.code || code.equals(library.code))) library.code = code;
+      else this.drop(name);
+    }
+    for (const [name, code] of store.libraries) if (!this.known.has(name)) this.loadStored(name, code);
+  }
+
+  /** The function that argument `i` names. */
+  find(args: Args, i: number): KnownFunction | undefined {
+    this.sync();
+    // a name of any length would be copied to the heap
+    return args.length(i) > this.maxNameLength ? undefined : this.functions.get(args.textPrefix(i).toLowerCase());
+  }
+
+  /** Makes the function that argument `i` names ready to run. Returns it, or the error for the client. */
+  prepare(args: Args, i: number): KnownFunction | string {
+    this.limitVariables();
+    let found = this.find(args, i);
+    const code = found === undefined ? undefined : this.compiled.get(found.library);
+    if (code !== undefined) {
+      code.isUsed = true;
+      return found!;
+    }
+    if (found === undefined) this.retryFailed();
+    else this.loadStored(found.library, this.known.get(found.library)!.code);
+    found = this.find(args, i);
+    if (found === undefined) return this.notFound();
+    // a later load of the retry may have evicted it
+    return this.compiled.get(found.library) === undefined ? this.prepare(args, i) : found;
+  }
+
+  /** Code of the library that has a function. */
+  codeOf(name: string): Buffer | undefined {
+    const library = this.functions.get(name.toLowerCase())?.library;
+    return library === undefined ? undefined : this.known.get(library)?.code;
+  }
+
+  /** Functions of a library, in the order of their registration. */
+  functionsOf(library: string): readonly LibraryFunction[] {
+    return this.known.get(library)?.functions ?? [];
+  }
+
+  /** Why this thread could not load a library, or undefined. */
+  errorOf(library: string): string | undefined {
+    return this.failures.get(library)?.error;
+  }
+
+  /**
+   * Loads a library and stores it for all threads, under the latches of all shards. Returns its name, or the error; then nothing has changed.
+   * `maxBytes`: the limit for all libraries in the store, or null if a master has accepted this one already.
+   */
+  add(code: Buffer, mayReplace: boolean, maxBytes: number | null): { name: string } | string {
+    const named = libraryName(code);
+    if (typeof named === 'string') return named;
+    this.sync();
+    const { name } = named;
+    if (!mayReplace && this.store.libraries.has(name)) return `ERR Library '${name}' already exists`;
+    const timeoutMs = maxBytes === null ? STORED_TIMEOUT_MS : CLIENT_TIMEOUT_MS;
+    const loaded = this.engine().loadLibrary(withoutHeader(code), timeoutMs);
+    if (typeof loaded === 'string') return loaded;
+    const error = this.conflictOf(name, loaded.functions) ?? this.put(name, code, loaded, maxBytes);
+    if (error !== null) {
+      loaded.discard();
+      return error;
+    }
+    this.install(name, this.store.libraries.get(name) ?? code, loaded);
+    return named;
+  }
+
+  private put(name: string, code: Buffer, { functions }: LoadedLibrary, maxBytes: number | null): string | null {
+    if (maxBytes === null) return this.store.putLibrary(name, code) ? null : OUT_OF_ROOM;
+    // each thread has a copy of all code, and a list of all functions
+    const { maxCodeBytes } = this.engine();
+    const replaced = this.known.has(name) ? listingBytes(this.functionsOf(name)) : 0;
+    const fits = this.listedBytes - replaced + listingBytes(functions) <= maxCodeBytes / 2;
+    return fits && this.store.putLibrary(name, code, Math.min(maxBytes, maxCodeBytes)) ? null : OUT_OF_ROOM;
+  }
+
+  private conflictOf(library: string, functions: readonly LibraryFunction[]): string | null {
+    if (functions.length === 0) return 'ERR No functions registered';
+    for (const { name } of functions) {
+      const other = this.functions.get(name.toLowerCase());
+      if (other !== undefined && other.library !== library) return `ERR Function ${name} already exists`;
+    }
+    return null;
+  }
+
+  private install(name: string, code: Buffer, loaded: LoadedLibrary): void {
+    this.drop(name);
+    this.learn(name, code, loaded.functions);
+    loaded.install(name);
+    this.compiled.set(name, { bytes: loaded.bytes, isUsed: false }, this.engine().maxCodeBytes);
+  }
+
+  private loadStored(name: string, code: Buffer): void {
+    const engine = this.engine();
+    const beganMs = engine.monotonicMs();
+    const named = libraryName(code);
+    const loaded = typeof named === 'string' ? named : engine.loadLibrary(withoutHeader(code), STORED_TIMEOUT_MS);
+    const reason = typeof loaded === 'string' ? loaded : this.conflictOf(name, loaded.functions);
+    if (typeof loaded !== 'string') {
+      if (reason === null) return this.install(name, code, loaded);
+      loaded.discard();
+    }
+    const error = reason!.slice(0, MAX_LOGGED_LENGTH);
+    if (error !== this.errorOf(name)) this.warn(`The function library '${name}' could not be loaded: ${error}`);
+    this.drop(name);
+    this.learn(name, code, []);
+    const nowMs = engine.monotonicMs();
+    this.failures.set(name, { error, retryMs: nowMs + Math.max(MIN_RETRY_MS, (nowMs - beganMs) * RETRY_FACTOR) });
+  }
+
+  private retryFailed(): void {
+    for (const [name, { retryMs }] of [...this.failures]) {
+      if (this.engine().monotonicMs() >= retryMs) this.loadStored(name, this.known.get(name)!.code);
+    }
+  }
+
+  private notFound(): string {
+    const [failure] = this.failures;
+    if (failure === undefined) return 'ERR Function not found';
+    return `ERR Function not found, and the library '${failure[0]}' could not be loaded: ${failure[1].error}`;
+  }
+
+  /** If variables of libraries have filled the heap, all libraries start afresh, because nobody can tell whose they are. */
+  limitVariables(): void {
+    if (this.compiled.size === 0 || !this.engine().retainsTooMuch()) return;
+    this.warn('Variables of function libraries take too much memory. This worker loads its libraries again.');
+    this.compiled.removeIf(() => true);
+    this.engine().collectLibraries();
+  }
+
+  private learn(name: string, code: Buffer, functions: readonly LibraryFunction[]): void {
+    this.known.set(name, { code, functions });
+    this.listedBytes += listingBytes(functions);
+    for (const one of functions) {
+      this.functions.set(one.name.toLowerCase(), { ...one, library: name });
+      this.maxNameLength = Math.max(this.maxNameLength, one.name.length);
+    }
+  }
+
+  private drop(library: string): void {
+    const functions = this.known.get(library)?.functions;
+    if (functions === undefined) return;
+    for (const { name } of functions) this.functions.delete(name.toLowerCase());
+    this.listedBytes -= listingBytes(functions);
+    this.compiled.remove(library);
+    this.failures.delete(library);
+    this.known.delete(library);
+  }
+}

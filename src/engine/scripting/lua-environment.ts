@@ -1,0 +1,72 @@
+/** The globals of scripts: Lua's libraries and those of Redis, all read-only. */
+
+import { type Library, STANDARD_RESULTS } from '../../lua/compiler/bindings.ts';
+import { baseFunctions } from '../../lua/library/base-library.ts';
+import { bitLibrary } from '../../lua/library/bit-library.ts';
+import { coroutineLibrary } from '../../lua/library/coroutine-library.ts';
+import { jsonLibrary } from '../../lua/library/json-library.ts';
+import { loadFunctions } from '../../lua/library/load-library.ts';
+import { mathLibrary } from '../../lua/library/math-library.ts';
+import { msgpackLibrary } from '../../lua/library/msgpack-library.ts';
+import { stringLibrary } from '../../lua/library/string-library.ts';
+import { structLibrary } from '../../lua/library/struct-library.ts';
+import { tableLibrary } from '../../lua/library/table-library.ts';
+import { LuaError } from '../../lua/runtime/lua-errors.ts';
+import type { LuaFunction, LuaValue } from '../../lua/runtime/lua-values.ts';
+import { setStringMethods } from '../../lua/runtime/operators.ts';
+import { LuaTable, TableCursor } from '../../lua/runtime/table.ts';
+
+/** Globals that each script gets anew. */
+const PER_SCRIPT = ['KEYS', 'ARGV'] as const;
+const RESULTS = new Map([
+  ...STANDARD_RESULTS,
+  ...(['redis.call', 'redis.pcall', 'redis.error_reply', 'redis.status_reply'] as const).map(
+    (path) => [path, null] as const,
+  ),
+]);
+
+/** Makes a table and all tables in it read-only. */
+function lock(table: LuaTable): LuaTable {
+  if (table.isReadonly) return table;
+  table.isReadonly = true;
+  if (table.metatable !== null) lock(table.metatable);
+  const cursor = new TableCursor(table, undefined);
+  while (cursor.advance()) if (cursor.value instanceof LuaTable) lock(cursor.value);
+  return table;
+}
+
+const refuseUnknown: LuaFunction = (_table: LuaValue, name: LuaValue) => {
+  if (typeof name !== 'string' && typeof name !== 'number')
+    throw new LuaError('Second argument to luaProtectedTableError must be a string or number', 1);
+  throw new LuaError(`Script attempted to access nonexistent global variable '${name}'`, 1);
+};
+
+function environment(fields: Readonly<Record<string, LuaValue>>): LuaTable {
+  const table = LuaTable.of(fields);
+  table.metatable = LuaTable.of({ __index: refuseUnknown });
+  return table;
+}
+
+/** What scripts and functions see. `redis`: their table of that name. */
+export function scriptLibrary(redis: LuaTable, withoutResults: Library['withoutResults']): Library {
+  const globals = environment({
+    ...baseFunctions,
+    _VERSION: 'Lua 5.1',
+    ...{ string: stringLibrary, table: tableLibrary, math: mathLibrary, coroutine: coroutineLibrary },
+    ...{ cjson: jsonLibrary, cmsgpack: msgpackLibrary, struct: structLibrary, bit: bitLibrary },
+    redis,
+  });
+  const library: Library = { globals, changing: new Set(PER_SCRIPT), results: RESULTS, withoutResults };
+  for (const [name, f] of Object.entries(loadFunctions(library))) globals.set(name, f);
+  globals.set('_G', globals);
+  for (const name of PER_SCRIPT) globals.set(name, new LuaTable());
+  lock(globals);
+  setStringMethods(stringLibrary);
+  return library;
+}
+
+/** What the code of a library sees while it is loaded. */
+export function loadingGlobals(redis: LuaTable): LuaTable {
+  redis.metatable = LuaTable.of({ __index: refuseUnknown });
+  return lock(environment({ redis }));
+}

@@ -1,0 +1,84 @@
+/** The first line of a script or library: `#!lua name=… flags=…`. */
+import { Args } from '../../resp/args.ts';
+import { splitInline } from '../../resp/inline-request.ts';
+
+export const SCRIPT_FLAGS = ['no-writes', 'allow-oom', 'allow-stale', 'no-cluster', 'allow-cross-slot-keys'] as const;
+/** Scripts of @upstash/ratelimit have it: only the keys of the script need to be locked. Here that is always so. */
+const UPSTASH_FLAG = 'allow-key-locking';
+
+export interface ScriptHeader {
+  /** False: an old script without such a line. */
+  readonly exists: boolean;
+  readonly flags: ReadonlySet<string>;
+}
+
+const NO_HEADER: ScriptHeader = { exists: false, flags: new Set() };
+
+/** The words of a longer first line could fill the heap. */
+const MAX_HEADER_BYTES = 64 * 1024;
+
+function hasFirstLine(source: Buffer): boolean {
+  return source.subarray(0, MAX_HEADER_BYTES).includes(10);
+}
+
+function firstLine(source: Buffer): string {
+  const end = source.indexOf(10);
+  return source.toString('latin1', 0, end < 0 ? source.length : end).replace(/\r$/, '');
+}
+
+/** The words of the first line, quoted as in inline commands. None if a quote is not closed. */
+function wordsOf(source: Buffer): string[] {
+  const line = Buffer.from(firstLine(source), 'latin1');
+  const words = new Args();
+  if (!splitInline(line, 0, line.length, words)) return [];
+  return Array.from({ length: words.count }, (_, i) => words.text(i));
+}
+
+/** The header of a script, or Redis's error. */
+export function scriptHeader(source: Buffer): ScriptHeader | string {
+  if (source[0] !== 35 || source[1] !== 33) return NO_HEADER;
+  if (!hasFirstLine(source)) return 'ERR Invalid script shebang';
+  const [engine, ...words] = wordsOf(source);
+  if (engine !== '#!lua') return `ERR Unexpected engine in script shebang: ${engine ?? ''}`;
+  const flags = new Set<string>();
+  for (const word of words) {
+    if (!word.startsWith('flags=')) return `ERR Unknown lua shebang option: ${word}`;
+    for (const flag of word.slice(6).split(',')) {
+      if (flag === '' || flag === UPSTASH_FLAG) continue;
+      if (!(SCRIPT_FLAGS as readonly string[]).includes(flag)) return `ERR Unexpected flag in script shebang: ${flag}`;
+      flags.add(flag);
+    }
+  }
+  return { exists: true, flags };
+}
+
+/** The source for the compiler: without the header, but with its line end, so that line numbers stay right. */
+export function withoutHeader(source: Buffer): Buffer {
+  if (source[0] !== 35 || source[1] !== 33) return source;
+  const end = source.indexOf(10);
+  return end < 0 ? Buffer.alloc(0) : source.subarray(end);
+}
+
+/** The name of a library by its header, or Redis's error. */
+export function libraryName(code: Buffer): { name: string } | string {
+  if (code[0] !== 35 || code[1] !== 33) return 'ERR Missing library metadata';
+  if (!hasFirstLine(code)) return 'ERR Invalid library metadata';
+  const [engine, ...words] = wordsOf(code);
+  let name: string | null = null;
+  for (const word of words) {
+    if (!/^name=/i.test(word)) return `ERR Invalid metadata value given: ${word}`;
+    if (name !== null) return 'ERR Invalid metadata value, name argument was given multiple times';
+    name = word.slice(5);
+  }
+  if (name === null) return 'ERR Library name was not given';
+  if (!isLibraryName(name)) {
+    return 'ERR Library names can only contain letters, numbers, or underscores(_) and must be at least one character long';
+  }
+  const language = (engine ?? '').slice(2);
+  if (language.toLowerCase() !== 'lua') return `ERR Engine '${language}' not found`;
+  return { name };
+}
+
+export function isLibraryName(name: string): boolean {
+  return /^[A-Za-z0-9_]+$/.test(name);
+}

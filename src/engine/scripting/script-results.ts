@@ -1,0 +1,147 @@
+/** Writes what a script returns as the reply of its client, as Redis converts it. */
+
+import { allocate, run, spend, stopLooking } from '../../lua/runtime/limits.ts';
+import { LuaError } from '../../lua/runtime/lua-errors.ts';
+import type { LuaValue } from '../../lua/runtime/lua-values.ts';
+import { LuaTable, TableCursor } from '../../lua/runtime/table.ts';
+import type { ReplyWriter } from '../../resp/reply-writer.ts';
+
+/** Redis has a similar limit, because of its stack. */
+const MOST_DEPTH = 1000;
+const MOST_INTEGER = 2 ** 63;
+/** The longest string of V8 fits, with room to spare. */
+const MAX_RESULT_BYTES = 768 * 1024 * 1024;
+/** A header, or a value that is no string, takes about this much. */
+const VALUE_BYTES = 8;
+const VALUE_STEPS = 4;
+const TOO_DEEP = -1;
+
+/**
+ * `scriptResp`: the version of redis.setresp. In version 2, true is 1 and false is null.
+ *
+ * A table can occur in a result many times, so the reply can be far larger than the script's memory. It is therefore sized first, which
+ * counts steps. Throws "not enough memory" if it is too large.
+ */
+export function writeResult(value: LuaValue, reply: ReplyWriter, scriptResp: 2 | 3): void {
+  if (value instanceof LuaTable) {
+    if (addSize(value, 0, 0) === TOO_DEEP) return reply.error('ERR reached lua stack limit');
+    // a look at the clock serves other clients, which must not happen in the middle of a reply
+    stopLooking();
+  }
+  write(value, reply, scriptResp);
+}
+
+/** Returns `bytes` plus the size of the value's reply, or TOO_DEEP. */
+function addSize(value: LuaValue, bytes: number, depth: number): number {
+  if (!(value instanceof LuaTable)) return bytes + VALUE_BYTES + (typeof value === 'string' ? value.length : 0);
+  if (depth === MOST_DEPTH) return TOO_DEEP;
+  let sum = bytes + VALUE_BYTES;
+  const parts = value.hash === null ? value.array : partsOf(value);
+  for (let i = 0; i < parts.length && parts[i] !== undefined; i++) {
+    spend(VALUE_STEPS);
+    sum = addSize(parts[i], sum, depth + 1);
+    if (sum === TOO_DEEP) break;
+    if (sum > MAX_RESULT_BYTES || sum > run.mostHeapBytes) throw new LuaError('not enough memory');
+  }
+  return sum;
+}
+
+/** The values that `writeTable` writes for a table, up to the first nil. */
+function partsOf(table: LuaTable): readonly LuaValue[] {
+  for (const name of ['err', 'ok']) if (typeof table.field(name) === 'string') return [table.field(name)];
+  if (typeof table.field('double') === 'number') return [0];
+  const map = table.field('map');
+  if (map instanceof LuaTable) return entriesOf(map, true);
+  const set = table.field('set');
+  if (set instanceof LuaTable) return entriesOf(set, false);
+  const number = table.field('big_number');
+  if (typeof number === 'string') return [number];
+  return verbatimOf(table) ?? table.array;
+}
+
+function write(value: LuaValue, reply: ReplyWriter, resp: 2 | 3): void {
+  if (typeof value === 'string') reply.bulkText(value);
+  else if (typeof value === 'number') writeInteger(value, reply);
+  else if (typeof value === 'boolean') writeBoolean(value, reply, resp);
+  else if (value instanceof LuaTable) writeTable(value, reply, resp);
+  // nil, and what has no type in RESP
+  else reply.null();
+}
+
+function writeInteger(value: number, reply: ReplyWriter): void {
+  const whole = Math.trunc(value);
+  if (Number.isSafeInteger(whole)) reply.integer(whole + 0);
+  // a conversion in C: what does not fit becomes the smallest integer
+  else reply.bigInteger(BigInt(whole >= -MOST_INTEGER && whole < MOST_INTEGER ? whole : -MOST_INTEGER));
+}
+
+function writeBoolean(value: boolean, reply: ReplyWriter, resp: 2 | 3): void {
+  if (resp === 3) reply.boolean(value);
+  else if (value) reply.integer(1);
+  else reply.null();
+}
+
+/** Fields that give a table another type than array, in the order in which Redis asks for them. */
+function writeTable(table: LuaTable, reply: ReplyWriter, resp: 2 | 3): void {
+  if (table.hash === null) return writeArray(table, reply, resp);
+  const error = table.field('err');
+  if (typeof error === 'string') return reply.error(lineOf(error));
+  const status = table.field('ok');
+  if (typeof status === 'string') return reply.simple(lineOf(status).replace(/[\r\n]/g, ' '));
+  const double = table.field('double');
+  if (typeof double === 'number') return reply.double(double);
+  const map = table.field('map');
+  if (map instanceof LuaTable) return writeEntries(map, true, reply, resp);
+  const set = table.field('set');
+  if (set instanceof LuaTable) return writeEntries(set, false, reply, resp);
+  const number = table.field('big_number');
+  if (typeof number === 'string') return reply.bigNumber(number.replace(/[\r\n]/g, ' '));
+  const verbatim = verbatimOf(table);
+  if (verbatim === null) writeArray(table, reply, resp);
+  else reply.verbatim(verbatim[0], verbatim[1].padEnd(3).slice(0, 3));
+}
+
+function verbatimOf(table: LuaTable): [text: string, format: string] | null {
+  const verbatim = table.field('verbatim_string');
+  if (!(verbatim instanceof LuaTable)) return null;
+  const [text, format] = [verbatim.field('string'), verbatim.field('format')];
+  return typeof text === 'string' && typeof format === 'string' ? [text, format] : null;
+}
+
+/** Redis copies statuses and errors as strings of C, which end at a zero byte. */
+function lineOf(text: string): string {
+  const end = text.indexOf('\0');
+  return end < 0 ? text : text.slice(0, end);
+}
+
+/** The values from 1 to the first nil. */
+function writeArray({ array }: LuaTable, reply: ReplyWriter, resp: 2 | 3): void {
+  const end = array.indexOf(undefined);
+  const count = end < 0 ? array.length : end;
+  reply.array(count);
+  writeValues(array, count, reply, resp);
+}
+
+function writeEntries(table: LuaTable, isMap: boolean, reply: ReplyWriter, resp: 2 | 3): void {
+  const values = entriesOf(table, isMap);
+  if (isMap) reply.map(values.length / 2);
+  else reply.set(values.length);
+  writeValues(values, values.length, reply, resp);
+}
+
+function writeValues(values: readonly LuaValue[], count: number, reply: ReplyWriter, resp: 2 | 3): void {
+  // beyond its output limit the client is disconnected
+  for (let i = 0; i < count && reply.pos <= reply.most; i++) write(values[i], reply, resp);
+}
+
+/** The keys of a table, each followed by its value if `withValues`. */
+function entriesOf(table: LuaTable, withValues: boolean): LuaValue[] {
+  const values: LuaValue[] = [];
+  const cursor = new TableCursor(table, undefined);
+  while (cursor.advance()) {
+    values.push(cursor.key);
+    if (withValues) values.push(cursor.value);
+    allocate(2 * VALUE_BYTES);
+  }
+  return values;
+}

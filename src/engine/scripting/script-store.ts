@@ -1,0 +1,275 @@
+/**
+ * Shared by all threads (rule "no handler waits for a thread"): the sources of scripts by SHA1, function libraries, and which thread runs
+ * which script.
+ *
+ *   control   Int32:  | lock, generation and end of the log | scripts may run all commands | slow scripts | bytes of libraries | the log is in use | – … |
+ *                     per thread, 8 words:  | kind | wrote, or killed | – | number of scripts begun | bytes of the description | – |
+ *             then Float64 per thread: start of its script, steady ms
+ *             then 4 KiB per thread: description of a slow script, name and command as JSON
+ *   sources   see script-sources.ts
+ *   log       the libraries, see native-free-shm/shared-record-log.ts
+ *
+ * Invariant 1: when a client gets the reply to FUNCTION LOAD, all threads know the library: they call `sync` before they report that a
+ *              function does not exist.
+ */
+import { bufferOf, sparseBytes } from '../../../native-free-shm/shared-bytes.ts';
+import { type LogRecord, SharedRecordLog } from '../../../native-free-shm/shared-record-log.ts';
+import { createScriptSources, ScriptSources } from './script-sources.ts';
+
+const LOG_BYTES = 1 << 29;
+const CONTROL_WORDS = 1024;
+const MAX_THREADS = 64;
+/** DEBUG SET-DISABLE-DENY-SCRIPTS. */
+const FREE = 3;
+const SLOW = 4;
+const LIBRARY_BYTES = 5;
+/** 1 from the first library on. */
+const IS_LOG_USED = 6;
+const RUNNING = 64;
+const RUNNING_WORDS = 8;
+const KIND = 0;
+/** 0, WROTE or KILLED. The first write and SCRIPT KILL race for this word, so no script is killed after a write. */
+const FATE = 1;
+const WROTE = 1;
+const KILLED = 2;
+const NUMBER = 3;
+const TEXT_LENGTH = 4;
+/** The description of a slow script is cut off at this length. */
+export const TEXT_BYTES = 4096;
+const TEXTS = CONTROL_WORDS * 4 + MAX_THREADS * 8;
+
+/** Fewer bytes of replaced and deleted libraries are not worth a new generation of the log. */
+const MIN_DEAD_BYTES = 1024 * 1024;
+
+/** The first page of the log stays when all libraries are deleted. So a tiny maxmemory is exceeded also without keys, as in Redis. */
+const LOG_BASE_BYTES = 4096;
+
+const RECORD = { library: 1, noLibrary: 2, noLibraries: 3 } as const;
+/** Kinds of what a thread runs. */
+export const RUNS = { nothing: 0, script: 1, function: 2 } as const;
+
+export interface ScriptStoreMemory {
+  control: SharedArrayBuffer;
+  sources: SharedArrayBuffer;
+  log: SharedArrayBuffer;
+}
+
+export function createScriptStore(logBytes: number = LOG_BYTES): ScriptStoreMemory {
+  return {
+    control: sparseBytes(TEXTS + MAX_THREADS * TEXT_BYTES),
+    sources: createScriptSources(logBytes),
+    log: sparseBytes(logBytes),
+  };
+}
+
+/** What a library takes in the log: its record, and room for the record that deletes it. 0 if there is no such library. */
+function bytesOfLibrary(name: string, code: Buffer | undefined): number {
+  return code === undefined ? 0 : 2 * (name.length + 16) + code.length;
+}
+
+export class ScriptStore {
+  readonly scripts: ScriptSources;
+  /** Code of libraries by name. */
+  readonly libraries = new Map<string, Buffer>();
+  /** Incremented with each added or removed library. */
+  libraryChanges = 0;
+  private readonly words: Int32Array;
+  private readonly beganMs: Float64Array;
+  private readonly texts: Buffer;
+  private readonly log: SharedRecordLog;
+  private readonly logCapacity: number;
+
+  constructor(memory: ScriptStoreMemory) {
+    this.words = new Int32Array(memory.control, 0, CONTROL_WORDS);
+    this.beganMs = new Float64Array(memory.control, CONTROL_WORDS * 4, MAX_THREADS);
+    this.texts = bufferOf(memory.control, TEXTS);
+    this.scripts = new ScriptSources(memory.sources);
+    this.logCapacity = memory.log.byteLength;
+    this.log = new SharedRecordLog(this.words, memory.log, {
+      apply: (kind, name, body) => this.apply(kind, name, body),
+      clear: () => this.clear(),
+      lasting: () => this.lasting(),
+    });
+  }
+
+  /** Reads new records into the maps. */
+  sync(): void {
+    this.log.sync();
+  }
+
+  private clear(): void {
+    this.libraries.clear();
+    this.libraryChanges++;
+  }
+
+  private apply(kind: number, name: string, body: Buffer): void {
+    this.libraryChanges++;
+    if (kind === RECORD.library) this.libraries.set(name, Buffer.from(body));
+    else if (kind === RECORD.noLibrary) this.libraries.delete(name);
+    else this.libraries.clear();
+  }
+
+  private *lasting(): Generator<LogRecord> {
+    for (const [name, body] of this.libraries) yield { kind: RECORD.library, name, body };
+  }
+
+  /** Appends a record that sets or deletes libraries. False: they would need more than `maxBytes`, and nothing has changed. */
+  private change(record: LogRecord, maxBytes: number): boolean {
+    const { kind, name, body } = record;
+    const { words, log } = this;
+    let fits = true;
+    log.change(() => {
+      const before = words[LIBRARY_BYTES];
+      const others = kind === RECORD.noLibraries ? 0 : before - bytesOfLibrary(name, this.libraries.get(name));
+      const added = bytesOfLibrary(name, body ?? undefined);
+      // the log holds the old code and the new one for a moment
+      fits = body === null || (others + added <= Math.max(maxBytes, before) && before + added <= this.logCapacity);
+      if (fits) words[LIBRARY_BYTES] = others + added;
+      if (fits && body !== null) words[IS_LOG_USED] = 1;
+      return fits ? [record] : [];
+    });
+    if (log.bytes > 2 * this.libraryBytes + MIN_DEAD_BYTES) log.compact();
+    return fits;
+  }
+
+  /** Stores a library and replaces one with the same name. False: there is no room, or all libraries would exceed `maxBytes`. */
+  putLibrary(name: string, code: Buffer, maxBytes = Number.POSITIVE_INFINITY): boolean {
+    return this.change({ kind: RECORD.library, name, body: code }, maxBytes);
+  }
+
+  deleteLibrary(name: string): void {
+    this.change({ kind: RECORD.noLibrary, name, body: null }, 0);
+  }
+
+  flushLibraries(): void {
+    this.change({ kind: RECORD.noLibraries, name: '', body: null }, 0);
+  }
+
+  /** The code of each library, as RDB files have it (opcode FUNCTION2). */
+  libraryPayloads(): Buffer[] {
+    this.sync();
+    return [...this.libraries.values()];
+  }
+
+  /** Shared memory that scripts and libraries use now. It is the same for all threads, also without `sync`. */
+  get storedBytes(): number {
+    return this.scripts.bytes + this.libraryBytes + this.words[IS_LOG_USED] * LOG_BASE_BYTES;
+  }
+
+  get libraryBytes(): number {
+    return this.words[LIBRARY_BYTES];
+  }
+
+  /** Allows scripts to run all commands, for tests. */
+  setFree(isFree: boolean): void {
+    Atomics.store(this.words, FREE, isFree ? 1 : 0);
+  }
+
+  get isFree(): boolean {
+    return this.words[FREE] !== 0;
+  }
+
+  // ---- running scripts
+
+  private place(thread: number): number {
+    return RUNNING + (thread % MAX_THREADS) * RUNNING_WORDS;
+  }
+
+  /** This thread starts to run a script. `kind`: one of RUNS. */
+  begin(thread: number, kind: number, steadyMs: number): void {
+    const { words } = this;
+    const at = this.place(thread);
+    this.beganMs[thread % MAX_THREADS] = steadyMs;
+    words[at + FATE] = 0;
+    words[at + NUMBER]++;
+    Atomics.store(words, at + KIND, kind);
+  }
+
+  end(thread: number): void {
+    const at = this.place(thread);
+    Atomics.store(this.words, at + KIND, RUNS.nothing);
+    this.words[at + FATE] = 0;
+    if (this.words[at + TEXT_LENGTH] === 0) return;
+    this.words[at + TEXT_LENGTH] = 0;
+    Atomics.sub(this.words, SLOW, 1);
+  }
+
+  runsOn(thread: number): boolean {
+    return Atomics.load(this.words, this.place(thread) + KIND) !== RUNS.nothing;
+  }
+
+  /** The number of scripts that a thread has started. It identifies the running one. */
+  runNumber(thread: number): number {
+    return this.words[this.place(thread) + NUMBER];
+  }
+
+  /** Stores name and command of this thread's slow script, for FUNCTION STATS. Cuts off long commands. */
+  describe(thread: number, name: string, command: readonly string[]): void {
+    const place = (thread % MAX_THREADS) * TEXT_BYTES;
+    const told = [name.slice(0, TEXT_BYTES / 16)];
+    let left = TEXT_BYTES - JSON.stringify(told).length;
+    for (const word of command) {
+      left -= JSON.stringify(word).length + 1;
+      if (left <= 0) break;
+      told.push(word);
+    }
+    const length = this.texts.write(JSON.stringify(told), place, TEXT_BYTES, 'latin1');
+    Atomics.store(this.words, this.place(thread) + TEXT_LENGTH, length);
+    Atomics.add(this.words, SLOW, 1);
+  }
+
+  /** Does any thread run a slow script (one with a description)? */
+  get isAnySlow(): boolean {
+    return this.words[SLOW] !== 0;
+  }
+
+  /** The description of a thread's script: its name, then the words of the command. null: none yet. */
+  description(thread: number): string[] | null {
+    const at = this.place(thread);
+    const number = this.runNumber(thread);
+    const length = Atomics.load(this.words, at + TEXT_LENGTH);
+    const place = (thread % MAX_THREADS) * TEXT_BYTES;
+    const text = this.texts.toString('latin1', place, place + length);
+    // the script may have ended while its text was read, and another one started
+    if (length === 0 || this.runs(thread) === RUNS.nothing || this.runNumber(thread) !== number) return null;
+    return JSON.parse(text) as string[];
+  }
+
+  /** Before the first write of a script. False: it was killed, and must not write. */
+  noteWrite(thread: number): boolean {
+    return Atomics.compareExchange(this.words, this.place(thread) + FATE, 0, WROTE) !== KILLED;
+  }
+
+  isKilled(thread: number): boolean {
+    return this.words[this.place(thread) + FATE] === KILLED;
+  }
+
+  /** False: the script has written, and runs on. */
+  kill(thread: number): boolean {
+    return Atomics.compareExchange(this.words, this.place(thread) + FATE, 0, KILLED) !== WROTE;
+  }
+
+  /** What a thread runs: one of RUNS. */
+  runs(thread: number): number {
+    return Atomics.load(this.words, this.place(thread) + KIND);
+  }
+
+  /** How long a thread's script has been running, in ms. */
+  runsForMs(thread: number, steadyMs: number): number {
+    return steadyMs - this.beganMs[thread % MAX_THREADS];
+  }
+
+  /** The thread whose script has been running longest, if at least `ms`; 0: none. */
+  slowThread(ms: number, steadyMs: number): number {
+    let slowest = 0;
+    let longest = ms;
+    for (let thread = 1; thread < MAX_THREADS; thread++) {
+      if (this.runs(thread) === RUNS.nothing) continue;
+      const runs = this.runsForMs(thread, steadyMs);
+      if (runs < longest) continue;
+      longest = runs;
+      slowest = thread;
+    }
+    return slowest;
+  }
+}

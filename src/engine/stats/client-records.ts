@@ -1,0 +1,640 @@
+/**
+ * Client connections in shared memory, for CLIENT LIST, CLIENT KILL, WATCH and blocking commands. Each connection has one record.
+ *
+ *   head     for each worker:  Int32 [ its connections | 1: a client is to be closed ], Float64 [ what it has added to the memory of clients | to the part that counts for maxmemory ]
+ *            then the pool:  Int64 [ the last client id ], Int32 [ lock | open records | records ever used | first free record + 1 | lock of evictLargest ]
+ *   records  one pool for all workers: a connection that moves to another worker keeps its record
+ *   record   1088 bytes:
+ *     0..63    Int32: sequence, state, kill word, flags, db, command id, fd, resp, lengths of the six texts, bytes that count for maxmemory, 1: not logged in
+ *     64..127  Float64: id, created ms, last used ms, bytes of: query, output, all memory, arguments, free query buffer
+ *     128..    texts with fixed places: addr, laddr, name, libName, libVersion, user
+ *     1024..   Int32: subscriptions to channels, patterns, shard channels | Float64: id of the client that gets its invalidations
+ *     1048..   Int32: watch word, queued commands + 1, watched keys, claim word | Float64: bytes of queued commands | Int32: tracked prefixes, number of the user
+ *     1080..   Int32: worker and PINNED, next free record + 1
+ *
+ * The connection's worker writes the record. All threads read it.
+ * Invariant 1: state, id and texts change only while the sequence is odd. Readers repeat if it was odd or has changed.
+ * Invariant 2: the kill word contains the client's id, so it cannot close the next connection with this record. It is stored before the
+ *   worker's word in `head`, which the worker clears before it checks all records: no request is missed. A worker checks the kill word of
+ *   a connection that has moved to it after `takeOver`.
+ * Invariant 3: WATCH puts a new even ticket into the watch word. A thread that changes a watched key makes it odd, under the latch
+ *   of the key's shard and by compare-exchange (src/storage/shard/interest-table.ts).
+ * Invariant 4: a blocked client has an even ticket in its claim word. What ends the wait (an element, a timeout, CLIENT UNBLOCK, the end of
+ *   the connection) first makes it odd by compare-exchange. So only one of them wins (rule "serve before release").
+ * Invariant 5: a record never uses a ticket twice, not even for different connections.
+ * Invariant 6: the other numbers are single stores and may be from different moments.
+ */
+import { bufferOf, doublesOf, sparseBytes, wordsOf } from '../../../native-free-shm/shared-bytes.ts';
+import { spinPause } from '../../../native-free-shm/spin-pause.ts';
+import { underWordLock } from '../../../native-free-shm/word-lock.ts';
+
+export const RECORD_BYTES = 1088;
+const RECORD_WORDS = RECORD_BYTES / 4;
+const RECORD_DOUBLES = RECORD_BYTES / 8;
+
+const SEQUENCE = 0;
+const STATE = 1;
+const KILL = 2;
+const FLAGS = 3;
+const DB = 4;
+const COMMAND = 5;
+const FD = 6;
+const RESP = 7;
+const LENGTHS = 8;
+const COUNTED = 14;
+const IS_ANONYMOUS = 15;
+const SUBSCRIPTIONS = 256;
+
+const D_ID = 8;
+const D_CREATED = 9;
+const D_LAST = 10;
+const D_QUERY = 11;
+const D_OUTPUT = 12;
+const D_TOTAL = 13;
+const D_ARGUMENTS = 14;
+const D_QUERY_FREE = 15;
+const D_REDIRECT = 130;
+const WATCH = 262;
+/** Commands since MULTI + 1; 0: no MULTI. */
+const QUEUED = 263;
+const WATCHED = 264;
+const CLAIM = 265;
+const PREFIXES = 268;
+const D_QUEUED_BYTES = 133;
+const USER = 269;
+const WORKER = 270;
+const NEXT_FREE = 271;
+/** In the word WORKER: see `pin`. */
+const PINNED = 1 << 16;
+
+/** Offset and size of each text in a record. */
+const TEXTS = {
+  addr: { index: 0, at: 128, room: 160 },
+  laddr: { index: 1, at: 288, room: 160 },
+  name: { index: 2, at: 448, room: 256 },
+  libName: { index: 3, at: 704, room: 128 },
+  libVersion: { index: 4, at: 832, room: 64 },
+  user: { index: 5, at: 896, room: 128 },
+} as const;
+type TextName = keyof typeof TEXTS;
+
+const STATE_FREE = 0;
+const STATE_OPEN = 1;
+
+const HEAD_WORDS_PER_WORKER = 16;
+const HEAD_OPEN = 0;
+const HEAD_KILL_WANTED = 1;
+const HEAD_DOUBLES_PER_WORKER = 8;
+const HEAD_D_TOTAL = 1;
+const HEAD_D_COUNTED = 2;
+const POOL = { lock: 2, open: 3, used: 4, firstFree: 5, evictionLock: 6 } as const;
+const POOL_WORDS = 8;
+/** Estimated memory of a subscription, a watched key or a tracked prefix. */
+const LISTED_BYTES = 128;
+/** Smaller buffers do not count: a running command has its arguments and its reply there. */
+const MIN_BUFFER_BYTES = 16 * 1024;
+/** At most this much of one connection counts for maxmemory, so a single client cannot evict the keys. Its own limits bound the rest. */
+const MAX_COUNTED_BYTES = 512 * 1024;
+
+/** A write takes a microsecond. After some milliseconds the writer must have died. */
+const READ_ATTEMPTS = 100_000;
+
+/** CLIENT LIST shows them as letters. */
+export const CLIENT_FLAG = {
+  unixSocket: 1 << 0,
+  closing: 1 << 1,
+  noEvict: 1 << 2,
+  noTouch: 1 << 3,
+  waiting: 1 << 4,
+  subscriber: 1 << 5,
+  monitor: 1 << 6,
+  tracking: 1 << 7,
+  brokenRedirect: 1 << 8,
+  broadcast: 1 << 9,
+  /** CLIENT CAPA REDIRECT */
+  takesRedirects: 1 << 10,
+  replica: 1 << 11,
+  /** The connection to the master of this replica. */
+  master: 1 << 12,
+  /** READONLY in cluster mode. */
+  readsReplica: 1 << 13,
+} as const;
+
+export interface ClientRecordsMemory {
+  head: SharedArrayBuffer;
+  records: SharedArrayBuffer;
+  workers: number;
+  capacity: number;
+}
+
+/** In latin1, and cut to their size in the record. */
+export interface ClientTexts {
+  name?: string;
+  libName?: string;
+  libVersion?: string;
+}
+
+export interface ClientOpening {
+  id: number;
+  addr: string;
+  laddr: string;
+  fd: number;
+  nowMs: number;
+  isUnixSocket?: boolean;
+}
+
+/** A consistent copy of a record. */
+export interface ClientInfo {
+  record: number;
+  id: number;
+  addr: string;
+  laddr: string;
+  name: string;
+  libName: string;
+  libVersion: string;
+  user: string;
+  userNumber: number;
+  fd: number;
+  createdMs: number;
+  lastMs: number;
+  flags: number;
+  db: number;
+  resp: number;
+  commandId: number;
+  channels: number;
+  patterns: number;
+  shardChannels: number;
+  /** Id of the client that gets its invalidations. 0: itself, -1: none. */
+  redirect: number;
+  /** Commands since MULTI; -1: no MULTI. */
+  queued: number;
+  queuedBytes: number;
+  watched: number;
+  /** A watched key has changed. */
+  watchBroken: boolean;
+  queryBytes: number;
+  queryFreeBytes: number;
+  argumentBytes: number;
+  outputBytes: number;
+  totalBytes: number;
+}
+
+/** Memory of a connection, as in CLIENT LIST. */
+export interface ClientBuffers {
+  /** Input that is not processed yet. */
+  queryBytes: number;
+  /** Allocated, but unused. */
+  queryFreeBytes: number;
+  /** Arguments of a waiting command. */
+  argumentBytes: number;
+  /** Replies that the kernel has not accepted yet, including those that wait for the journal. */
+  outputBytes: number;
+}
+
+/** The kill word for a client id; never 0, which means "no request". */
+function killWord(id: number): number {
+  return ((id % 0xffffffff) + 1) | 0;
+}
+
+/** The system commits the memory as records are used. */
+export function createClientRecords(workers: number, capacity: number): ClientRecordsMemory {
+  return {
+    head: new SharedArrayBuffer((workers * HEAD_WORDS_PER_WORKER + POOL_WORDS) * 4),
+    records: sparseBytes(capacity * RECORD_BYTES),
+    workers,
+    capacity,
+  };
+}
+
+export class ClientRecords {
+  private readonly head: Int32Array;
+  private readonly pool: Int32Array;
+  /** By worker, HEAD_D_TOTAL. Only the worker writes it. Connections move, so only the sum of all has a meaning. */
+  private readonly totals: Float64Array;
+  private readonly newestId: BigInt64Array;
+  private readonly i32: Int32Array;
+  private readonly f64: Float64Array;
+  private readonly bytes: Buffer;
+  private readonly workers: number;
+  private readonly capacity: number;
+  private readonly worker: number;
+
+  /** `worker`: this thread's worker number; -1: it only reads. */
+  constructor(memory: ClientRecordsMemory, worker: number) {
+    this.head = new Int32Array(memory.head);
+    this.totals = new Float64Array(memory.head);
+    this.pool = this.head.subarray(memory.workers * HEAD_WORDS_PER_WORKER);
+    this.newestId = new BigInt64Array(memory.head, this.pool.byteOffset, 1);
+    this.i32 = wordsOf(memory.records);
+    this.f64 = doublesOf(memory.records);
+    this.bytes = bufferOf(memory.records);
+    this.workers = memory.workers;
+    this.capacity = memory.capacity;
+    this.worker = worker;
+  }
+
+  /** A new client id, greater than all others of the process. */
+  nextId(): number {
+    return Number(Atomics.add(this.newestId, 0, 1n)) + 1;
+  }
+
+  /** Returns a record for a new connection; -1: all are in use. */
+  open(opening: ClientOpening): number {
+    const record = underWordLock(this.pool, POOL.lock, () => this.takeFromPool());
+    if (record < 0) return -1;
+    const w = record * RECORD_WORDS;
+    const d = record * RECORD_DOUBLES;
+    const i32 = this.i32;
+    Atomics.add(i32, w + SEQUENCE, 1);
+    i32[w + STATE] = STATE_OPEN;
+    i32[w + WORKER] = this.worker;
+    i32[w + KILL] = 0;
+    i32[w + FLAGS] = opening.isUnixSocket ? CLIENT_FLAG.unixSocket : 0;
+    i32[w + DB] = 0;
+    i32[w + COMMAND] = -1;
+    i32[w + FD] = opening.fd;
+    i32[w + RESP] = 2;
+    this.f64[d + D_ID] = opening.id;
+    this.f64[d + D_CREATED] = opening.nowMs;
+    this.f64[d + D_LAST] = opening.nowMs;
+    this.f64.fill(0, d + D_QUERY, d + D_QUERY_FREE + 1);
+    i32.fill(0, w + SUBSCRIPTIONS, w + SUBSCRIPTIONS + 3);
+    this.f64[d + D_REDIRECT] = -1;
+    i32[w + IS_ANONYMOUS] = 0;
+    i32[w + QUEUED] = 0;
+    i32[w + WATCHED] = 0;
+    i32[w + PREFIXES] = 0;
+    i32[w + CLAIM] |= 1;
+    this.f64[d + D_QUEUED_BYTES] = 0;
+    this.writeText(record, 'addr', opening.addr);
+    this.writeText(record, 'laddr', opening.laddr);
+    this.writeText(record, 'name', '');
+    this.writeText(record, 'libName', '');
+    this.writeText(record, 'libVersion', '');
+    this.writeText(record, 'user', 'default');
+    i32[w + USER] = 0;
+    Atomics.add(i32, w + SEQUENCE, 1);
+    Atomics.add(this.head, this.worker * HEAD_WORDS_PER_WORKER + HEAD_OPEN, 1);
+    this.updateTotal(record);
+    return record;
+  }
+
+  private takeFromPool(): number {
+    const { pool } = this;
+    const freed = pool[POOL.firstFree] - 1;
+    if (freed < 0 && pool[POOL.used] === this.capacity) return -1;
+    pool[POOL.open]++;
+    if (freed < 0) return pool[POOL.used]++;
+    pool[POOL.firstFree] = this.i32[freed * RECORD_WORDS + NEXT_FREE];
+    return freed;
+  }
+
+  close(record: number): void {
+    const w = record * RECORD_WORDS;
+    if (this.i32[w + STATE] !== STATE_OPEN) throw new Error(`client record ${record} is not open`);
+    this.totals[this.worker * HEAD_DOUBLES_PER_WORKER + HEAD_D_TOTAL] -= this.f64[record * RECORD_DOUBLES + D_TOTAL];
+    this.f64[record * RECORD_DOUBLES + D_TOTAL] = 0;
+    this.setCounted(record, 0);
+    Atomics.add(this.i32, w + SEQUENCE, 1);
+    this.i32[w + STATE] = STATE_FREE;
+    Atomics.add(this.i32, w + SEQUENCE, 1);
+    Atomics.sub(this.head, this.worker * HEAD_WORDS_PER_WORKER + HEAD_OPEN, 1);
+    const { pool } = this;
+    underWordLock(pool, POOL.lock, () => {
+      this.i32[w + NEXT_FREE] = pool[POOL.firstFree];
+      pool[POOL.firstFree] = record + 1;
+      pool[POOL.open]--;
+    });
+  }
+
+  /** The connection has moved to this worker, where it has the file descriptor `fd`. */
+  takeOver(record: number, fd: number): void {
+    const w = record * RECORD_WORDS;
+    const from = this.workerOf(record);
+    this.i32[w + FD] = fd;
+    // another thread may set PINNED at the same time
+    Atomics.add(this.i32, w + WORKER, this.worker - from);
+    Atomics.add(this.head, this.worker * HEAD_WORDS_PER_WORKER + HEAD_OPEN, 1);
+    Atomics.sub(this.head, from * HEAD_WORDS_PER_WORKER + HEAD_OPEN, 1);
+  }
+
+  /** Keeps a connection at its worker, which is returned. A move that has begun still ends. For any thread. */
+  pin(record: number): number {
+    return Atomics.or(this.i32, record * RECORD_WORDS + WORKER, PINNED) & ~PINNED;
+  }
+
+  isPinned(record: number): boolean {
+    return (Atomics.load(this.i32, record * RECORD_WORDS + WORKER) & PINNED) !== 0;
+  }
+
+  /** Called once per batch. */
+  touch(record: number, nowMs: number, commandId: number, db: number): void {
+    const w = record * RECORD_WORDS;
+    this.i32[w + COMMAND] = commandId;
+    this.i32[w + DB] = db;
+    this.f64[record * RECORD_DOUBLES + D_LAST] = nowMs;
+  }
+
+  /** `isAnonymous`: the client has not logged in, so none of its memory counts for maxmemory. */
+  buffers(record: number, sizes: ClientBuffers, isAnonymous = false): void {
+    const d = record * RECORD_DOUBLES;
+    this.i32[record * RECORD_WORDS + IS_ANONYMOUS] = +isAnonymous;
+    this.f64[d + D_QUERY] = sizes.queryBytes;
+    this.f64[d + D_QUERY_FREE] = sizes.queryFreeBytes;
+    this.f64[d + D_ARGUMENTS] = sizes.argumentBytes;
+    this.f64[d + D_OUTPUT] = sizes.outputBytes;
+    this.updateTotal(record);
+  }
+
+  /** Sums up the memory of a connection after a part of it has changed. */
+  private updateTotal(record: number): void {
+    const { i32, f64 } = this;
+    const w = record * RECORD_WORDS;
+    const d = record * RECORD_DOUBLES;
+    const subscriptions = i32[w + SUBSCRIPTIONS] + i32[w + SUBSCRIPTIONS + 1] + i32[w + SUBSCRIPTIONS + 2];
+    const listed = subscriptions + i32[w + WATCHED] + i32[w + PREFIXES];
+    const buffers = f64[d + D_QUERY] + f64[d + D_QUERY_FREE] + f64[d + D_ARGUMENTS] + f64[d + D_OUTPUT];
+    const total =
+      RECORD_BYTES + (buffers < MIN_BUFFER_BYTES ? 0 : buffers) + f64[d + D_QUEUED_BYTES] + listed * LISTED_BYTES;
+    this.totals[this.worker * HEAD_DOUBLES_PER_WORKER + HEAD_D_TOTAL] += total - f64[d + D_TOTAL];
+    f64[d + D_TOTAL] = total;
+    this.setCounted(record, i32[w + IS_ANONYMOUS] === 0 ? Math.min(total - RECORD_BYTES, MAX_COUNTED_BYTES) : 0);
+  }
+
+  private setCounted(record: number, bytes: number): void {
+    const at = record * RECORD_WORDS + COUNTED;
+    this.totals[this.worker * HEAD_DOUBLES_PER_WORKER + HEAD_D_COUNTED] += bytes - this.i32[at];
+    this.i32[at] = bytes;
+  }
+
+  /** The memory of connections that counts for maxmemory. Their records do not, because they are there from the start. */
+  dynamicBytes(): number {
+    return this.sumOfWorkers(HEAD_D_COUNTED);
+  }
+
+  /** Memory of all connections. */
+  totalBytes(): number {
+    return this.sumOfWorkers(HEAD_D_TOTAL);
+  }
+
+  private sumOfWorkers(figure: number): number {
+    let sum = 0;
+    for (let worker = 0; worker < this.workers; worker++) sum += this.totals[worker * HEAD_DOUBLES_PER_WORKER + figure];
+    return sum;
+  }
+
+  /**
+   * Marks the largest connections without CLIENT NO-EVICT as to be closed, until the others use at most `maxBytes`. Returns them; the caller
+   * rings their workers. One thread at a time does so, or each would close enough of them.
+   */
+  evictLargest(maxBytes: number): { record: number; id: number }[] {
+    return underWordLock(this.pool, POOL.evictionLock, () => {
+      const { i32, f64 } = this;
+      const open = this.openRecords().filter((record) => !this.killWanted(record));
+      const bytesOf = (record: number): number => f64[record * RECORD_DOUBLES + D_TOTAL];
+      let excess = open.reduce((sum, record) => sum + bytesOf(record), 0) - maxBytes;
+      const victims = [];
+      for (const record of open.sort((a, b) => bytesOf(b) - bytesOf(a))) {
+        if (excess <= 0) break;
+        if (
+          (i32[record * RECORD_WORDS + FLAGS] & (CLIENT_FLAG.noEvict | CLIENT_FLAG.replica | CLIENT_FLAG.master)) !==
+          0
+        )
+          continue;
+        const id = f64[record * RECORD_DOUBLES + D_ID];
+        excess -= bytesOf(record);
+        this.kill(record, id);
+        victims.push({ record, id });
+      }
+      return victims;
+    });
+  }
+
+  private openRecords(): number[] {
+    const records = [];
+    const used = Atomics.load(this.pool, POOL.used);
+    for (let record = 0; record < used; record++)
+      if (this.i32[record * RECORD_WORDS + STATE] === STATE_OPEN) records.push(record);
+    return records;
+  }
+
+  describe(record: number, texts: ClientTexts): void {
+    const w = record * RECORD_WORDS;
+    Atomics.add(this.i32, w + SEQUENCE, 1);
+    if (texts.name !== undefined) this.writeText(record, 'name', texts.name);
+    if (texts.libName !== undefined) this.writeText(record, 'libName', texts.libName);
+    if (texts.libVersion !== undefined) this.writeText(record, 'libVersion', texts.libVersion);
+    Atomics.add(this.i32, w + SEQUENCE, 1);
+  }
+
+  /** `number`: User.number (src/engine/acl/user.ts). */
+  setUser(record: number, name: string, number: number): void {
+    const w = record * RECORD_WORDS;
+    Atomics.add(this.i32, w + SEQUENCE, 1);
+    this.writeText(record, 'user', name);
+    this.i32[w + USER] = number;
+    Atomics.add(this.i32, w + SEQUENCE, 1);
+  }
+
+  userNumber(record: number): number {
+    return this.i32[record * RECORD_WORDS + USER];
+  }
+
+  setResp(record: number, resp: 2 | 3): void {
+    this.i32[record * RECORD_WORDS + RESP] = resp;
+  }
+
+  setFlag(record: number, flag: number, on: boolean): void {
+    const at = record * RECORD_WORDS + FLAGS;
+    this.i32[at] = on ? this.i32[at] | flag : this.i32[at] & ~flag;
+  }
+
+  subscribed(record: number, channels: number, patterns: number, shardChannels: number): void {
+    const at = record * RECORD_WORDS + SUBSCRIPTIONS;
+    this.i32[at] = channels;
+    this.i32[at + 1] = patterns;
+    this.i32[at + 2] = shardChannels;
+    this.setFlag(record, CLIENT_FLAG.subscriber, channels + patterns + shardChannels > 0);
+    this.updateTotal(record);
+  }
+
+  // ---- transactions
+
+  /** The memory that watchPlace() and claimPlace() refer to. */
+  get watchWords(): Int32Array {
+    return this.i32;
+  }
+
+  watchPlace(record: number): number {
+    return record * RECORD_WORDS + WATCH;
+  }
+
+  /** Starts a new ticket. Watches with older tickets have no effect any more. Only for the connection's thread. */
+  newWatchTicket(record: number): number {
+    const place = this.watchPlace(record);
+    const ticket = ((Atomics.load(this.i32, place) | 1) + 1) | 0;
+    Atomics.store(this.i32, place, ticket);
+    return ticket;
+  }
+
+  /** Has a key changed that is watched under this ticket? */
+  watchTouched(record: number, ticket: number): boolean {
+    return Atomics.load(this.i32, this.watchPlace(record)) !== ticket;
+  }
+
+  // ---- blocking commands (invariant 4)
+
+  claimPlace(record: number): number {
+    return record * RECORD_WORDS + CLAIM;
+  }
+
+  /** The client starts to wait under this ticket. Only for the connection's thread. */
+  newClaimTicket(record: number): number {
+    const place = this.claimPlace(record);
+    const ticket = ((Atomics.load(this.i32, place) | 1) + 1) | 0;
+    Atomics.store(this.i32, place, ticket);
+    return ticket;
+  }
+
+  /** Odd: the client does not wait. */
+  claimTicket(record: number): number {
+    return Atomics.load(this.i32, this.claimPlace(record));
+  }
+
+  /** Does the client still wait under this ticket? */
+  isClaimable(place: number, ticket: number): boolean {
+    return Atomics.load(this.i32, place) === ticket;
+  }
+
+  /** Ends the wait. False: another thread did so first. */
+  claim(place: number, ticket: number): boolean {
+    return Atomics.compareExchange(this.i32, place, ticket, ticket | 1) === ticket;
+  }
+
+  setWatched(record: number, keys: number): void {
+    this.i32[record * RECORD_WORDS + WATCHED] = keys;
+    this.updateTotal(record);
+  }
+
+  /** Commands since MULTI; -1: no MULTI. */
+  setQueued(record: number, commands: number, bytes: number): void {
+    this.i32[record * RECORD_WORDS + QUEUED] = commands + 1;
+    this.f64[record * RECORD_DOUBLES + D_QUEUED_BYTES] = bytes;
+    this.updateTotal(record);
+  }
+
+  /** Client-side caching. `redirect`: id of the client that gets the invalidations; 0: itself, -1: none. */
+  setTracking(record: number, redirect: number, prefixes: number): void {
+    this.f64[record * RECORD_DOUBLES + D_REDIRECT] = redirect;
+    this.i32[record * RECORD_WORDS + PREFIXES] = prefixes;
+    this.updateTotal(record);
+  }
+
+  /** Asks the connection's worker to close client `id`, if the record is still its own. The caller then rings that worker. */
+  kill(record: number, id: number): void {
+    Atomics.store(this.i32, record * RECORD_WORDS + KILL, killWord(id));
+    Atomics.store(this.head, this.workerOf(record) * HEAD_WORDS_PER_WORKER + HEAD_KILL_WANTED, 1);
+  }
+
+  /** For the worker that was rung: true if clients are to be closed. It must then check all its records with killWanted(). */
+  takeKillWanted(): boolean {
+    const at = this.worker * HEAD_WORDS_PER_WORKER + HEAD_KILL_WANTED;
+    return this.head[at] !== 0 && Atomics.exchange(this.head, at, 0) !== 0;
+  }
+
+  killWanted(record: number): boolean {
+    const word = Atomics.load(this.i32, record * RECORD_WORDS + KILL);
+    return word !== 0 && word === killWord(this.f64[record * RECORD_DOUBLES + D_ID]);
+  }
+
+  workerOf(record: number): number {
+    return Atomics.load(this.i32, record * RECORD_WORDS + WORKER) & ~PINNED;
+  }
+
+  /** Open connections of all workers. */
+  count(): number {
+    return Atomics.load(this.pool, POOL.open);
+  }
+
+  countOf(worker: number): number {
+    return Atomics.load(this.head, worker * HEAD_WORDS_PER_WORKER + HEAD_OPEN);
+  }
+
+  /** All open connections, sorted by id, without those that are about to be closed by CLIENT KILL or maxmemory-clients. */
+  list(): ClientInfo[] {
+    const result: ClientInfo[] = [];
+    for (const record of this.openRecords()) {
+      const info = this.killWanted(record) ? null : this.read(record);
+      if (info !== null) result.push(info);
+    }
+    return result.sort((a, b) => a.id - b.id);
+  }
+
+  /** Null: the record is free. */
+  read(record: number): ClientInfo | null {
+    const w = record * RECORD_WORDS;
+    for (let attempt = 0; attempt < READ_ATTEMPTS; attempt++) {
+      const before = Atomics.load(this.i32, w + SEQUENCE);
+      if ((before & 1) !== 0) {
+        spinPause();
+        continue;
+      }
+      const info = this.i32[w + STATE] === STATE_OPEN ? this.readFields(record) : null;
+      if (Atomics.load(this.i32, w + SEQUENCE) === before) return info;
+    }
+    // the worker died during a write, and the process is about to end
+    return null;
+  }
+
+  private readFields(record: number): ClientInfo {
+    const w = record * RECORD_WORDS;
+    const d = record * RECORD_DOUBLES;
+    const i32 = this.i32;
+    const f64 = this.f64;
+    return {
+      record,
+      id: f64[d + D_ID],
+      addr: this.readText(record, 'addr'),
+      laddr: this.readText(record, 'laddr'),
+      name: this.readText(record, 'name'),
+      libName: this.readText(record, 'libName'),
+      libVersion: this.readText(record, 'libVersion'),
+      user: this.readText(record, 'user'),
+      userNumber: i32[w + USER],
+      fd: i32[w + FD],
+      createdMs: f64[d + D_CREATED],
+      lastMs: f64[d + D_LAST],
+      flags: i32[w + FLAGS],
+      db: i32[w + DB],
+      resp: i32[w + RESP],
+      commandId: i32[w + COMMAND],
+      channels: i32[w + SUBSCRIPTIONS],
+      patterns: i32[w + SUBSCRIPTIONS + 1],
+      shardChannels: i32[w + SUBSCRIPTIONS + 2],
+      redirect: f64[d + D_REDIRECT],
+      queued: i32[w + QUEUED] - 1,
+      queuedBytes: f64[d + D_QUEUED_BYTES],
+      watched: i32[w + WATCHED],
+      watchBroken: (i32[w + WATCH] & 1) !== 0,
+      queryBytes: f64[d + D_QUERY],
+      queryFreeBytes: f64[d + D_QUERY_FREE],
+      argumentBytes: f64[d + D_ARGUMENTS],
+      outputBytes: f64[d + D_OUTPUT],
+      totalBytes: f64[d + D_TOTAL],
+    };
+  }
+
+  private writeText(record: number, name: TextName, text: string): void {
+    const field = TEXTS[name];
+    const written = this.bytes.write(text, record * RECORD_BYTES + field.at, field.room, 'latin1');
+    this.i32[record * RECORD_WORDS + LENGTHS + field.index] = written;
+  }
+
+  private readText(record: number, name: TextName): string {
+    const field = TEXTS[name];
+    const at = record * RECORD_BYTES + field.at;
+    // a half-written length is harmless: the caller then reads again, but it must not read outside the field here
+    const length = Math.min(Math.max(this.i32[record * RECORD_WORDS + LENGTHS + field.index], 0), field.room);
+    return this.bytes.toString('latin1', at, at + length);
+  }
+}

@@ -1,0 +1,113 @@
+/**
+ * INFO commandstats: calls, time and errors of each command, in shared memory.
+ *
+ *   Float64:  [ thread 0: command 0: calls, exact calls, their micros, sampled calls, their micros, rejected, failed | command 1 … ]
+ *             [ thread 1 … ] … [ baseline of all commands ] [ number of resets ]
+ *
+ * Not every call is timed (src/engine/dispatch/command-timing.ts). Exact times count for themselves, sampled ones also for the untimed calls.
+ *
+ * Invariant 1: each thread writes its own part only.
+ * Invariant 2: a reset stores the current sums as the baseline, which readers subtract. So it never races with a writer.
+ */
+/** Maximum number of commands. The acceptor allocates the statistics without loading the commands, which would slow down the start. */
+export const COMMAND_ROOM = 640;
+
+const CALLS = 0;
+const EXACT_CALLS = 1;
+const EXACT_MICROS = 2;
+const SAMPLED_CALLS = 3;
+const SAMPLED_MICROS = 4;
+const REJECTED = 5;
+const FAILED = 6;
+const FIELDS = 7;
+
+export interface CommandStatsMemory {
+  words: SharedArrayBuffer;
+  commands: number;
+  threads: number;
+}
+
+export interface CommandFigures {
+  calls: number;
+  micros: number;
+  rejected: number;
+  failed: number;
+}
+
+export function createCommandStats(commands: number, threads: number): CommandStatsMemory {
+  return { words: new SharedArrayBuffer(((threads + 1) * commands * FIELDS + 1) * 8), commands, threads };
+}
+
+export class CommandStats {
+  private readonly all: Float64Array;
+  private readonly own: Float64Array;
+  private readonly commands: number;
+  private readonly threads: number;
+
+  /** `thread`: whose part this object writes to. */
+  constructor(memory: CommandStatsMemory, thread: number) {
+    if (!(thread >= 0 && thread < memory.threads)) throw new Error(`thread ${thread} has no command statistics`);
+    const partBytes = memory.commands * FIELDS * 8;
+    this.all = new Float64Array(memory.words);
+    this.own = new Float64Array(memory.words, thread * partBytes, memory.commands * FIELDS);
+    this.commands = memory.commands;
+    this.threads = memory.threads;
+  }
+
+  /** Counts a call. `micros`: its time, 0 if unknown. `failed`: it returned an error. */
+  called(command: number, micros: number, failed: boolean): void {
+    const at = command * FIELDS;
+    const own = this.own;
+    own[at + CALLS]++;
+    if (micros > 0) this.timed(command, micros, true);
+    if (failed) own[at + FAILED]++;
+  }
+
+  /** Adds the time of a call that called() counts, in this or another thread. `exact` false: it is a sample. */
+  timed(command: number, micros: number, exact: boolean): void {
+    const at = command * FIELDS + (exact ? EXACT_CALLS : SAMPLED_CALLS);
+    this.own[at]++;
+    this.own[at + 1] += micros;
+  }
+
+  /** Counts a command that was refused before it ran. */
+  rejected(command: number): void {
+    this.own[command * FIELDS + REJECTED]++;
+  }
+
+  private sum(word: number): number {
+    const stride = this.commands * FIELDS;
+    let sum = -this.all[this.threads * stride + word];
+    for (let thread = 0; thread < this.threads; thread++) sum += this.all[thread * stride + word];
+    return sum;
+  }
+
+  /** Since the last reset. */
+  figures(command: number): CommandFigures {
+    const at = command * FIELDS;
+    const calls = this.sum(at + CALLS);
+    return { calls, micros: this.micros(at, calls), rejected: this.sum(at + REJECTED), failed: this.sum(at + FAILED) };
+  }
+
+  private micros(at: number, calls: number): number {
+    const exactCalls = this.sum(at + EXACT_CALLS);
+    const exactMicros = this.sum(at + EXACT_MICROS);
+    const sampledCalls = this.sum(at + SAMPLED_CALLS);
+    const sampledMicros = this.sum(at + SAMPLED_MICROS);
+    if (exactCalls + sampledCalls === 0) return 0;
+    const mean = sampledCalls > 0 ? sampledMicros / sampledCalls : exactMicros / exactCalls;
+    // a call may be timed in one thread before it is counted in another
+    return exactMicros + mean * Math.max(0, calls - exactCalls);
+  }
+
+  get resets(): number {
+    return this.all[(this.threads + 1) * this.commands * FIELDS];
+  }
+
+  reset(): void {
+    const words = this.commands * FIELDS;
+    this.all[(this.threads + 1) * words]++;
+    const baseline = this.threads * words;
+    for (let word = 0; word < words; word++) this.all[baseline + word] += this.sum(word);
+  }
+}

@@ -1,0 +1,115 @@
+/**
+ * INFO errorstats: counts error replies by their code, which is the first word.
+ *
+ *   codes    Int32: [ lock | codes in use ], then 64 bytes for each code: [ length | bytes ]
+ *   counts   Float64: [ thread 0: a count for each code ] [ thread 1 … ] … [ baseline ]
+ *
+ * Scripts can invent any number of codes, so the last place counts all codes that do not fit.
+ * Invariant 1: a code is written under the lock, and never changes once `codes in use` includes it.
+ * Invariant 2: each thread writes its own counts only. A reset stores a baseline, which readers subtract.
+ */
+import { spinPause } from '../../../native-free-shm/spin-pause.ts';
+
+const CODES = 128;
+const OTHER = CODES - 1;
+const CODE_BYTES = 64;
+const LOCK = 0;
+const USED = 1;
+const HEAD_BYTES = 64;
+const MAX_CODE_LENGTH = CODE_BYTES - 1;
+
+export interface ErrorStatsMemory {
+  codes: SharedArrayBuffer;
+  counts: SharedArrayBuffer;
+  threads: number;
+}
+
+export function createErrorStats(threads: number): ErrorStatsMemory {
+  return {
+    codes: new SharedArrayBuffer(HEAD_BYTES + CODES * CODE_BYTES),
+    counts: new SharedArrayBuffer((threads + 1) * CODES * 8),
+    threads,
+  };
+}
+
+export class ErrorStats {
+  private readonly words: Int32Array;
+  private readonly bytes: Buffer;
+  private readonly all: Float64Array;
+  private readonly own: Float64Array;
+  private readonly threads: number;
+  /** Index of each code that this thread has counted. */
+  private readonly places = new Map<string, number>();
+
+  constructor(memory: ErrorStatsMemory, thread: number) {
+    this.words = new Int32Array(memory.codes, 0, HEAD_BYTES / 4);
+    this.bytes = Buffer.from(memory.codes, HEAD_BYTES);
+    this.all = new Float64Array(memory.counts);
+    this.own = new Float64Array(memory.counts, thread * CODES * 8, CODES);
+    this.threads = memory.threads;
+  }
+
+  /** Counts an error reply; buf[start, end) is its text without the '-'. */
+  count(buf: Buffer, start: number, end: number): void {
+    let stop = start;
+    while (stop < end && stop - start < MAX_CODE_LENGTH && buf[stop] !== 0x20 && buf[stop] !== 0x0d) stop++;
+    this.countCode(buf.toString('latin1', start, stop));
+  }
+
+  countCode(code: string): void {
+    let place = this.places.get(code);
+    if (place === undefined) {
+      place = this.findPlace(code);
+      if (place !== OTHER) this.places.set(code, place);
+    }
+    this.own[place]++;
+  }
+
+  private code(place: number): string {
+    const at = place * CODE_BYTES;
+    return this.bytes.toString('latin1', at + 1, at + 1 + this.bytes[at]);
+  }
+
+  private findPlace(code: string): number {
+    // new codes are rare, and the lock is held for a few stores
+    while (Atomics.compareExchange(this.words, LOCK, 0, 1) !== 0) spinPause();
+    const used = Atomics.load(this.words, USED);
+    let place = 0;
+    while (place < used && this.code(place) !== code) place++;
+    if (place === used && place < OTHER) {
+      const at = place * CODE_BYTES;
+      this.bytes[at] = this.bytes.write(code, at + 1, MAX_CODE_LENGTH, 'latin1');
+      Atomics.store(this.words, USED, used + 1);
+    }
+    Atomics.store(this.words, LOCK, 0);
+    return place;
+  }
+
+  private sum(place: number): number {
+    let sum = -this.all[this.threads * CODES + place];
+    for (let thread = 0; thread < this.threads; thread++) sum += this.all[thread * CODES + place];
+    return sum;
+  }
+
+  /** Counts since the last reset, in the order in which the codes first appeared. */
+  figures(): { code: string; count: number }[] {
+    const used = Atomics.load(this.words, USED);
+    const result: { code: string; count: number }[] = [];
+    for (let place = 0; place < used; place++) {
+      const count = this.sum(place);
+      if (count > 0) result.push({ code: this.code(place), count });
+    }
+    return result;
+  }
+
+  /** Since the last reset. */
+  total(): number {
+    let total = 0;
+    for (let place = 0; place < CODES; place++) total += this.sum(place);
+    return total;
+  }
+
+  reset(): void {
+    for (let place = 0; place < CODES; place++) this.all[this.threads * CODES + place] += this.sum(place);
+  }
+}

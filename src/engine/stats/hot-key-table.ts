@@ -1,0 +1,140 @@
+/**
+ * The keys that HOTKEYS has seen, with what each has cost. In shared memory, for all workers; it is used only while they are tracked.
+ *
+ *   head     Int32: [ lock | entries ] [ hash of each entry ] [ length of each key ] [ index: entry + 1 by hash, 0 = free ]
+ *   sums     Float64, two for each entry: microseconds, bytes
+ *   names    NAME_BYTES for each entry
+ *
+ * When the table is full the cheapest keys make room. So the sums are approximate, except those of keys that have been dear all the time.
+ */
+import { copyInto } from '../../../native-free-shm/bytes.ts';
+import { bufferOf, sharedBytes, wordsOf } from '../../../native-free-shm/shared-bytes.ts';
+import { lockWord, unlockWord } from '../../../native-free-shm/word-lock.ts';
+
+export const HOT_KEY_ENTRIES = 4096;
+const SLOTS = HOT_KEY_ENTRIES * 2;
+/** Longer keys are not tracked. */
+const NAME_BYTES = 1024;
+
+const LOCK = 0;
+const ENTRIES = 1;
+const HASHES = 8;
+const LENGTHS = HASHES + HOT_KEY_ENTRIES;
+const INDEX = LENGTHS + HOT_KEY_ENTRIES;
+
+export const METRIC = { micros: 0, netBytes: 1 } as const;
+
+export interface HotKeyTableMemory {
+  head: SharedArrayBuffer;
+  sums: SharedArrayBuffer;
+  names: SharedArrayBuffer;
+}
+
+export interface HotKey {
+  /** latin1 */
+  name: string;
+  sum: number;
+}
+
+export function createHotKeyTable(): HotKeyTableMemory {
+  return {
+    head: sharedBytes((INDEX + SLOTS) * 4),
+    sums: new SharedArrayBuffer(HOT_KEY_ENTRIES * 2 * 8),
+    names: sharedBytes(HOT_KEY_ENTRIES * NAME_BYTES),
+  };
+}
+
+export class HotKeyTable {
+  private readonly words: Int32Array;
+  private readonly sums: Float64Array;
+  private readonly names: Buffer;
+
+  constructor(memory: HotKeyTableMemory) {
+    this.words = wordsOf(memory.head);
+    this.sums = new Float64Array(memory.sums);
+    this.names = bufferOf(memory.names);
+  }
+
+  /** Adds to the sums of the key bytes[start, end). */
+  add(hash: number, bytes: Buffer, start: number, end: number, micros: number, netBytes: number): void {
+    if (end - start > NAME_BYTES) return;
+    lockWord(this.words, LOCK);
+    const entry = this.find(hash, bytes, start, end) ?? this.create(hash, bytes, start, end);
+    this.sums[entry * 2 + METRIC.micros] += micros;
+    this.sums[entry * 2 + METRIC.netBytes] += netBytes;
+    unlockWord(this.words, LOCK);
+  }
+
+  clear(): void {
+    lockWord(this.words, LOCK);
+    this.words[ENTRIES] = 0;
+    this.words.fill(0, INDEX);
+    unlockWord(this.words, LOCK);
+  }
+
+  /** The `count` dearest keys, dearest first. `metric`: a METRIC. */
+  top(count: number, metric: number): HotKey[] {
+    lockWord(this.words, LOCK);
+    const found = this.ranked(metric).slice(0, count);
+    const keys = found.map((entry) => ({ name: this.nameOf(entry), sum: this.sums[entry * 2 + metric] }));
+    unlockWord(this.words, LOCK);
+    return keys.filter(({ sum }) => sum > 0);
+  }
+
+  private nameOf(entry: number): string {
+    const at = entry * NAME_BYTES;
+    return this.names.toString('latin1', at, at + this.words[LENGTHS + entry]);
+  }
+
+  private ranked(metric: number): number[] {
+    const entries = Array.from({ length: this.words[ENTRIES] }, (_, entry) => entry);
+    return entries.sort((a, b) => this.sums[b * 2 + metric] - this.sums[a * 2 + metric]);
+  }
+
+  private find(hash: number, bytes: Buffer, start: number, end: number): number | null {
+    const { words, names } = this;
+    for (let slot = hash & (SLOTS - 1); words[INDEX + slot] !== 0; slot = (slot + 1) & (SLOTS - 1)) {
+      const entry = words[INDEX + slot] - 1;
+      if (words[HASHES + entry] !== hash || words[LENGTHS + entry] !== end - start) continue;
+      const at = entry * NAME_BYTES;
+      if (names.compare(bytes, start, end, at, at + end - start) === 0) return entry;
+    }
+    return null;
+  }
+
+  private create(hash: number, bytes: Buffer, start: number, end: number): number {
+    const { words, sums } = this;
+    if (words[ENTRIES] === HOT_KEY_ENTRIES) this.dropCheapest();
+    const entry = words[ENTRIES]++;
+    copyInto(this.names, entry * NAME_BYTES, bytes, start, end - start);
+    words[HASHES + entry] = hash;
+    words[LENGTHS + entry] = end - start;
+    sums[entry * 2] = sums[entry * 2 + 1] = 0;
+    this.index(entry);
+    return entry;
+  }
+
+  private index(entry: number): void {
+    const { words } = this;
+    let slot = words[HASHES + entry] & (SLOTS - 1);
+    while (words[INDEX + slot] !== 0) slot = (slot + 1) & (SLOTS - 1);
+    words[INDEX + slot] = entry + 1;
+  }
+
+  /** Keeps the dearest quarter by each metric. */
+  private dropCheapest(): void {
+    const { words, sums, names } = this;
+    const kept = Object.values(METRIC).flatMap((metric) => this.ranked(metric).slice(0, HOT_KEY_ENTRIES / 4));
+    words.fill(0, INDEX);
+    // ascending, so an entry never moves onto one that is still needed
+    const order = [...new Set(kept)].sort((a, b) => a - b);
+    order.forEach((from, to) => {
+      words[HASHES + to] = words[HASHES + from];
+      words[LENGTHS + to] = words[LENGTHS + from];
+      sums.copyWithin(to * 2, from * 2, from * 2 + 2);
+      names.copyWithin(to * NAME_BYTES, from * NAME_BYTES, from * NAME_BYTES + words[LENGTHS + from]);
+      this.index(to);
+    });
+    words[ENTRIES] = order.length;
+  }
+}

@@ -1,0 +1,441 @@
+/**
+ * The text of INFO. Each section is a function that adds its fields. Redis fields without a counterpart in Skein are 0 if that is true (it
+ * never happens here), and missing otherwise.
+ */
+
+import os from 'node:os';
+import { sendsRedirects } from '../../config/cluster-mode.ts';
+import { listenersOf, mainPort } from '../../config/listeners.ts';
+import { supervisorOf } from '../../config/supervisor-of.ts';
+import { REDIS_VERSION, SKEIN_VERSION } from '../../config/version.ts';
+import { raftSection } from '../../features/raft/info-raft.ts';
+import { replication } from '../../features/replication/info-replication.ts';
+import { CLIENT_FLAG } from './client-records.ts';
+import { InfoFields } from './info-fields.ts';
+import type { InfoCommand, InfoSource, InfoSpace } from './info-source.ts';
+import { residentBytes } from './resident-memory.ts';
+import { SAVE } from './save-state.ts';
+import type { CounterName } from './server-counters.ts';
+
+const SECONDS_PER_DAY = 86_400;
+
+/** By shard: does the client's node count its keys (cluster-ports)? Null: the client has connected to no node's port. */
+type Counted = readonly boolean[] | null;
+type Section = (source: InfoSource, fields: InfoFields, commands: readonly InfoCommand[], counted: Counted) => void;
+
+function sum<T>(items: readonly T[], of: (item: T) => number): number {
+  let total = 0;
+  for (const item of items) total += of(item);
+  return total;
+}
+
+/** Memory of the blocks of all shards. */
+export function arenaBytes(source: Pick<InfoSource, 'spaces'>): number {
+  return sum(source.spaces, (space) => space.arena.liveBytes());
+}
+
+/** Size of a database's hash table in one shard. */
+export function tableBytes(space: Pick<InfoSpace, 'root' | 'table'>, db: number): number {
+  return space.root(db) === 0 ? 0 : space.table.bytes(space.root(db));
+}
+
+function overheadBytes({ spaces }: InfoSource): number {
+  let bytes = sum(spaces, (space) => space.slots?.bytes ?? 0);
+  for (const space of spaces)
+    for (let db = 0; db < space.rootCount; db++) bytes += tableBytes(space, db) + space.deadlines.bytes(db);
+  return bytes;
+}
+
+function server(source: InfoSource, fields: InfoFields, _commands: unknown, counted: Counted): void {
+  const uptime = Math.floor((source.monotonicMs() - source.startedMs) / 1000);
+  const hz = source.settings.number('hz');
+  fields.add('redis_version', REDIS_VERSION);
+  fields.add('skein_version', SKEIN_VERSION);
+  fields.add('redis_mode', counted === null && !sendsRedirects(source.settings) ? 'standalone' : 'cluster');
+  fields.add('os', `${os.type()} ${os.release()} ${os.machine()}`);
+  fields.add('arch_bits', 64);
+  fields.add('node_version', process.versions.node);
+  fields.add('process_id', source.pid);
+  fields.add('process_supervised', supervisorOf(source.settings, process.env));
+  fields.add('run_id', source.runId);
+  fields.add('tcp_port', mainPort(source.settings));
+  fields.add('server_time_usec', source.clockMicros());
+  fields.add('uptime_in_seconds', uptime);
+  fields.add('uptime_in_days', Math.floor(uptime / SECONDS_PER_DAY));
+  fields.add('hz', hz);
+  fields.add('configured_hz', hz);
+  fields.add('lru_clock', Math.floor(source.monotonicMs() / 1000) & 0xffffff);
+  fields.add('executable', source.executablePath);
+  fields.add('config_file', source.configFile);
+  fields.add('io_threads_active', 0);
+  const { shutdownMs } = source.replication;
+  if (shutdownMs !== 0) fields.add('shutdown_in_milliseconds', Math.max(shutdownMs - source.monotonicMs(), 0));
+  fields.add('workers', source.owners.inService);
+  fields.add('workers_retiring', source.owners.running().length - source.owners.inService);
+  fields.add('shards', source.shards);
+  fields.add('shard_moves', source.owners.moves);
+  for (const { number, name, bind, port } of listenersOf(source.settings)) {
+    const binds = bind.map((address) => `,bind=${address}`).join('');
+    fields.add(`listener${number}`, `name=${name}${binds}${port === 0 ? '' : `,port=${port}`}`);
+  }
+}
+
+function clients(source: InfoSource, fields: InfoFields): void {
+  const infos = source.clients.list();
+  fields.add('connected_clients', infos.filter((info) => (info.flags & CLIENT_FLAG.replica) === 0).length);
+  fields.add('cluster_connections', source.bus?.linkCount ?? 0);
+  fields.add('maxclients', source.settings.number('maxclients'));
+  fields.add('client_recent_max_input_buffer', Math.max(0, ...infos.map((info) => info.queryBytes)));
+  fields.add('client_recent_max_output_buffer', Math.max(0, ...infos.map((info) => info.outputBytes)));
+  fields.add('blocked_clients', infos.filter((info) => (info.flags & CLIENT_FLAG.waiting) !== 0).length);
+  fields.add('total_blocking_keys', source.blocked.keyCount());
+  fields.add('total_blocking_keys_on_nokey', source.blocked.endCount());
+  fields.add('tracking_clients', source.pushes.trackingClients());
+  fields.add('pubsub_clients', infos.filter((info) => (info.flags & CLIENT_FLAG.subscriber) !== 0).length);
+  fields.add('watching_clients', infos.filter((info) => info.watched > 0).length);
+  fields.add('total_watched_keys', source.watches.keyCount());
+  const pause = source.pauseState();
+  fields.add('paused_reason', pause.endMs === 0 ? 'none' : 'client_pause');
+  fields.add('paused_actions', pause.endMs === 0 ? 'none' : pause.all ? 'all' : 'write');
+  fields.add('paused_timeout_milliseconds', pause.endMs === 0 ? 0 : Math.max(0, pause.endMs - source.monotonicMs()));
+  fields.add('fixed_clients', source.counters.sum('fixedConnections'));
+  fields.add('serving_workers', source.counters.sum('servingWorkers'));
+  for (const worker of source.owners.running()) {
+    fields.add(`worker${worker}_clients`, source.clients.countOf(worker));
+  }
+}
+
+function ratio(part: number, whole: number): string {
+  return whole === 0 ? '0.00' : (part / whole).toFixed(2);
+}
+
+function memory(source: InfoSource, fields: InfoFields): void {
+  const used = source.usedBytes();
+  const allocated = arenaBytes(source);
+  const active = sum(source.spaces, (space) => space.arena.usedPageBytes());
+  const resident = sum(source.spaces, (space) => space.arena.committedBytes());
+  const rss = residentBytes();
+  const peak = source.samples.peakBytes(used);
+  fields.bytes('used_memory', used);
+  fields.bytes('used_memory_rss', rss);
+  fields.bytes('used_memory_peak', peak);
+  fields.add('used_memory_peak_perc', `${ratio(used * 100, peak)}%`);
+  // scripts and connections are overhead, too
+  const overhead = overheadBytes(source) + Math.max(0, used - allocated);
+  const dataset = Math.max(0, used - overhead);
+  fields.add('used_memory_overhead', overhead);
+  // nothing that counts exists at the start
+  fields.zeros('used_memory_startup');
+  fields.add('used_memory_dataset', dataset);
+  fields.add('used_memory_dataset_perc', `${ratio(dataset * 100, used)}%`);
+  fields.add('allocator_allocated', allocated);
+  fields.add('allocator_active', active);
+  fields.add('allocator_resident', resident);
+  const { scripts, scriptBytes, libraries, libraryBytes, functions } = source.scripting.figures();
+  const heapBytes = source.counters.sum('scriptHeapBytes');
+  // scripts and functions share an engine
+  fields.add('used_memory_vm_eval', heapBytes);
+  fields.bytes('used_memory_lua', heapBytes);
+  fields.add('used_memory_scripts_eval', scriptBytes);
+  fields.add('number_of_cached_scripts', scripts);
+  fields.add('number_of_functions', functions);
+  fields.add('number_of_libraries', libraries);
+  fields.zeros('used_memory_vm_functions');
+  fields.bytes('used_memory_vm_total', heapBytes);
+  fields.add('used_memory_functions', libraryBytes);
+  fields.bytes('used_memory_scripts', scriptBytes + libraryBytes);
+  fields.bytes('total_system_memory', os.totalmem());
+  fields.bytes('maxmemory', source.settings.number('maxmemory'));
+  fields.add('maxmemory_policy', source.settings.text('maxmemory-policy'));
+  memoryRules(source, fields);
+  fields.add('allocator_frag_ratio', ratio(active, allocated));
+  fields.add('allocator_frag_bytes', active - allocated);
+  fields.add('allocator_rss_ratio', ratio(resident, active));
+  fields.add('allocator_rss_bytes', resident - active);
+  fields.add('rss_overhead_ratio', ratio(rss, resident));
+  fields.add('rss_overhead_bytes', rss - resident);
+  fields.add('mem_fragmentation_ratio', ratio(rss, used));
+  fields.add('mem_fragmentation_bytes', rss - used);
+  fields.add('mem_clients_normal', source.clients.totalBytes());
+  fields.add(
+    'mem_aof_buffer',
+    sum(source.journals, (journal) => journal.head() - journal.written()),
+  );
+  const { backlog, replicas } = source.replication.keptBytes();
+  fields.add('mem_clients_slaves', replicas);
+  fields.add('mem_replication_backlog', backlog);
+  fields.add('mem_total_replication_buffers', backlog + replicas);
+  fields.add('mem_cluster_links', source.bus?.unsentBytes ?? 0);
+  // used_memory is what maxmemory counts, so none of it is left out for eviction
+  fields.zeros('mem_not_counted_for_evict', 'allocator_muzzy');
+  fields.add('mem_allocator', 'skein-arena');
+  fields.zeros('active_defrag_running');
+  fields.add(
+    'lazyfree_pending_objects',
+    sum(source.spaces, ({ values }) => values.objectsPending),
+  );
+  fields.add(
+    'lazyfreed_objects',
+    sum(source.spaces, ({ values }) => values.objectsFreed),
+  );
+}
+
+/** The pattern comes last, because it can contain any character. */
+function memoryRules({ settings, spaces }: InfoSource, fields: InfoFields): void {
+  const words = settings.text('memory-rule').split(' ');
+  for (let rule = 0; rule * 3 + 2 < words.length; rule++) {
+    const [pattern, limit, policy] = words.slice(rule * 3);
+    const used = sum(spaces, ({ accounts }) => accounts.bytesOf(rule));
+    fields.add(`memory_rule_${rule + 1}`, `used=${used},limit=${limit},policy=${policy},pattern=${pattern}`);
+  }
+}
+
+function loading(source: InfoSource, fields: InfoFields): void {
+  const { beganMs, totalBytes, loadedBytes } = source.loadProgress();
+  const elapsedSeconds = beganMs === 0 ? 0 : Math.floor((source.monotonicMs() - beganMs) / 1000);
+  fields.add('loading_start_time', Math.floor(beganMs / 1000));
+  fields.add('loading_total_bytes', totalBytes);
+  fields.add('loading_loaded_bytes', loadedBytes);
+  fields.add('loading_loaded_perc', `${ratio(loadedBytes * 100, totalBytes)}%`);
+  // no estimate in the first second
+  const left = Math.floor((elapsedSeconds * (totalBytes - loadedBytes)) / (loadedBytes + 1));
+  fields.add('loading_eta_seconds', elapsedSeconds === 0 ? 1 : left);
+}
+
+function persistence(source: InfoSource, fields: InfoFields): void {
+  const { journals } = source;
+  const enabled = journals.some((journal) => journal.enabled);
+  fields.add('loading', source.loading ? 1 : 0);
+  fields.add('async_loading', source.asyncLoading ? 1 : 0);
+  const { saves } = source;
+  const begunMs = saves[SAVE.begunMs];
+  const saving = begunMs !== 0 || saves[SAVE.rewriteBegunMs] !== 0;
+  fields.add('current_cow_size', saving ? saves[SAVE.keptBytes] : 0);
+  fields.add('current_fork_perc', saving ? ratio(saves[SAVE.keysDone] * 100, saves[SAVE.keysTotal]) : '0.00');
+  fields.add('current_save_keys_processed', saving ? saves[SAVE.keysDone] : 0);
+  fields.add('current_save_keys_total', saving ? saves[SAVE.keysTotal] : 0);
+  fields.add('rdb_changes_since_last_save', source.counters.sum('changes') - saves[SAVE.changesThen]);
+  fields.add('rdb_bgsave_in_progress', begunMs === 0 ? 0 : 1);
+  fields.add('rdb_last_save_time', Math.floor(saves[SAVE.lastSaveMs] / 1000));
+  fields.add('rdb_last_bgsave_status', saves[SAVE.failed] === 0 ? 'ok' : 'err');
+  fields.add('rdb_last_bgsave_time_sec', saves[SAVE.lastSeconds]);
+  fields.add('rdb_current_bgsave_time_sec', begunMs === 0 ? -1 : Math.floor((source.monotonicMs() - begunMs) / 1000));
+  fields.add('rdb_saves', saves[SAVE.saves]);
+  fields.add('rdb_last_cow_size', saves[SAVE.lastKeptBytes]);
+  fields.add('rdb_last_load_keys_expired', saves[SAVE.expiredKeys]);
+  fields.add('rdb_last_load_keys_loaded', saves[SAVE.loadedKeys]);
+  fields.add('snapshot_memory_limit', source.snapshotMemory.boundBytes());
+  fields.add('snapshot_throttled', source.snapshotMemory.timesFull());
+  fields.add('client_snapshots', source.pasts.count);
+  fields.add('client_snapshot_memory', source.pasts.keptBytes);
+  fields.add('snapshot_throttled_writes', source.counters.sum('throttledWrites'));
+  const admitted = source.counters.sum('admittedWrites');
+  fields.add('snapshot_waiting_writes', Math.max(0, source.counters.sum('throttledWrites') - admitted));
+  fields.add('aof_enabled', enabled ? 1 : 0);
+  const rewriteMs = saves[SAVE.rewriteBegunMs];
+  fields.add('aof_rewrite_in_progress', rewriteMs === 0 ? 0 : 1);
+  fields.add('aof_rewrite_scheduled', saves[SAVE.rewriteScheduled]);
+  fields.add('aof_last_rewrite_time_sec', saves[SAVE.rewriteLastSeconds]);
+  fields.add(
+    'aof_current_rewrite_time_sec',
+    rewriteMs === 0 ? -1 : Math.floor((source.monotonicMs() - rewriteMs) / 1000),
+  );
+  fields.add('aof_last_bgrewrite_status', saves[SAVE.rewriteFailed] === 0 ? 'ok' : 'err');
+  fields.add('aof_rewrites', saves[SAVE.rewrites]);
+  fields.add('aof_last_write_status', source.diskBroken() ? 'err' : 'ok');
+  fields.zeros('module_fork_in_progress', 'module_fork_last_cow_size');
+  if (source.loading || source.asyncLoading) loading(source, fields);
+  if (!enabled) return;
+  fields.add('aof_base_size', saves[SAVE.baseBytes]);
+  fields.add('aof_current_size', saves[SAVE.baseBytes] + sum(journals, (journal) => journal.fileBytes()));
+  fields.add('aof_pending_rewrite', saves[SAVE.rewriteScheduled]);
+  fields.add('aof_pending_bio_fsync', journals.filter((journal) => journal.written() > journal.durable()).length);
+  fields.add('aof_delayed_fsync', source.delayedSyncs());
+  fields.add(
+    'aof_buffer_length',
+    sum(journals, (journal) => journal.head() - journal.written()),
+  );
+  fields.add(
+    'aof_unsafe_bytes',
+    sum(journals, (journal) => journal.head() - journal.durable()),
+  );
+}
+
+/** Fields of INFO stats that show one counter. */
+const PLAIN_STATS: readonly [field: string, counter: CounterName][] = [
+  ['rejected_connections', 'connectionsRejected'],
+  ['expired_keys', 'expiredKeys'],
+  ['expired_subkeys', 'expiredFields'],
+  ['evicted_keys', 'evictedKeys'],
+  ['evicted_clients', 'evictedClients'],
+  ['evicted_scripts', 'evictedScripts'],
+  ['keyspace_hits', 'keyspaceHits'],
+  ['keyspace_misses', 'keyspaceMisses'],
+  ['total_reads_processed', 'readsProcessed'],
+  ['total_writes_processed', 'writesProcessed'],
+  ['client_query_buffer_limit_disconnections', 'inputLimitDisconnections'],
+  ['client_output_buffer_limit_disconnections', 'outputLimitDisconnections'],
+  ['acl_access_denied_auth', 'deniedAuthentications'],
+  ['acl_access_denied_cmd', 'deniedCommands'],
+  ['acl_access_denied_key', 'deniedKeys'],
+  ['acl_access_denied_channel', 'deniedChannels'],
+  ['latch_collisions', 'latchCollisions'],
+  ['latch_waits', 'latchWaits'],
+  ['latch_turns', 'latchTurns'],
+  ['forwarded_commands', 'forwardedCommands'],
+  ['single_shard_commands', 'singleShardCommands'],
+  ['owner_commands', 'ownerCommands'],
+  ['connection_moves', 'connectionMoves'],
+  ['scripts_taken_back', 'scriptsTakenBack'],
+  ['total_net_repl_output_bytes', 'replicaOutputBytes'],
+  ['total_net_repl_input_bytes', 'replicationInputBytes'],
+  ['slave_expires_tracked_keys', 'localDeadlines'],
+  ['unexpected_error_replies', 'failedMasterCommands'],
+  ['migrate_cached_sockets', 'cachedLinks'],
+  ['sync_full', 'fullSyncs'],
+  ['sync_partial_ok', 'partialSyncs'],
+  ['sync_partial_err', 'refusedPartialSyncs'],
+];
+
+/** Fields of features that do not exist in this version. */
+const UNUSED_STATS: readonly string[] = [
+  ...['total_forks', 'latest_fork_usec', 'io_threaded_reads_processed', 'io_threaded_writes_processed'],
+  ...['active_defrag_hits', 'active_defrag_misses', 'active_defrag_key_hits', 'active_defrag_key_misses'],
+  ...['total_active_defrag_time', 'current_active_defrag_time'],
+];
+
+function stats(source: InfoSource, fields: InfoFields): void {
+  const { counters, samples } = source;
+  fields.add('total_connections_received', counters.sum('connectionsReceived'));
+  fields.add('total_commands_processed', counters.sum('commandsProcessed'));
+  fields.add('instantaneous_ops_per_sec', samples.opsPerSecond());
+  fields.add('total_eviction_exceeded_time', Math.round(samples.totalExceededMs(source.monotonicMs())));
+  fields.add('current_eviction_exceeded_time', Math.round(samples.exceededMs(source.monotonicMs())));
+  fields.add('total_net_input_bytes', counters.sum('netInputBytes'));
+  fields.add('total_net_output_bytes', counters.sum('netOutputBytes'));
+  fields.add('instantaneous_input_kbps', (samples.inputBytesPerSecond() / 1024).toFixed(2));
+  fields.add('instantaneous_output_kbps', (samples.outputBytesPerSecond() / 1024).toFixed(2));
+  for (const [field, counter] of PLAIN_STATS) fields.add(field, counters.sum(counter));
+  fields.add(
+    'owner_commands_perc',
+    `${ratio(counters.sum('ownerCommands') * 100, counters.sum('singleShardCommands'))}%`,
+  );
+  const { pushes } = source;
+  fields.add('pubsub_channels', pushes.channelCount());
+  fields.add('pubsub_patterns', pushes.patternCount());
+  fields.add('pubsubshard_channels', pushes.shardChannelCount());
+  fields.add('tracking_total_keys', pushes.trackedKeys());
+  fields.add('tracking_total_items', pushes.trackedItems());
+  fields.add('tracking_total_prefixes', pushes.trackedPrefixes());
+  fields.add('total_error_replies', source.errorStats.total());
+  fields.add('instantaneous_input_repl_kbps', (samples.masterBytesPerSecond() / 1024).toFixed(2));
+  fields.add('instantaneous_output_repl_kbps', (samples.replicaBytesPerSecond() / 1024).toFixed(2));
+  fields.zeros(...UNUSED_STATS);
+}
+
+function cpu(_source: InfoSource, fields: InfoFields): void {
+  const { system, user } = process.cpuUsage();
+  fields.add('used_cpu_sys', (system / 1e6).toFixed(6));
+  fields.add('used_cpu_user', (user / 1e6).toFixed(6));
+  fields.add('used_cpu_sys_children', '0.000000');
+  fields.add('used_cpu_user_children', '0.000000');
+}
+
+function commandstats(source: InfoSource, fields: InfoFields, commands: readonly InfoCommand[]): void {
+  for (const { name, ids } of commands) {
+    const figures = ids.map((id) => source.commandStats.figures(id));
+    const calls = sum(figures, (one) => one.calls);
+    const rejected = sum(figures, (one) => one.rejected);
+    const failed = sum(figures, (one) => one.failed);
+    if (calls + rejected + failed === 0) continue;
+    const micros = sum(figures, (one) => one.micros);
+    // monitoring tools parse these by position
+    const time = `usec=${Math.round(micros)},usec_per_call=${ratio(micros, calls)}`;
+    fields.add(`cmdstat_${name}`, `calls=${calls},${time},rejected_calls=${rejected},failed_calls=${failed}`);
+  }
+}
+
+function latencystats(source: InfoSource, fields: InfoFields, commands: readonly InfoCommand[]): void {
+  const shown = source.settings
+    .text('latency-tracking-info-percentiles')
+    .split(' ')
+    .filter((word) => word !== '');
+  if (!source.settings.flag('latency-tracking') || shown.length === 0) return;
+  for (const { name, ids } of commands) {
+    const micros = source.latencyHistograms.percentiles(ids, shown.map(Number));
+    if (micros === null) continue;
+    const values = shown.map((percent, i) => `p${percent}=${micros[i].toFixed(3)}`);
+    fields.add(`latency_percentiles_usec_${name}`, values.join(','));
+  }
+}
+
+function errorstats(source: InfoSource, fields: InfoFields): void {
+  for (const { code, count } of source.errorStats.figures()) fields.add(`errorstat_${code}`, `count=${count}`);
+}
+
+function cluster(source: InfoSource, fields: InfoFields): void {
+  fields.add('cluster_enabled', +(source.settings.flag('cluster-ports') || sendsRedirects(source.settings)));
+}
+
+function keyspace(source: InfoSource, fields: InfoFields, _commands: unknown, counted: Counted): void {
+  const spaces = source.spaces.filter((_, shard) => counted === null || counted[shard]);
+  for (let db = 0; db < source.databases; db++) {
+    const keys = sum(spaces, (space) => space.count(db));
+    const expires = sum(spaces, (space) => space.deadlines.count(db));
+    const subexpiry = sum(spaces, (space) => space.fieldDeadlines.count(db));
+    const line = `keys=${keys},expires=${expires},avg_ttl=${source.averageTtl(db)},subexpiry=${subexpiry}`;
+    if (keys > 0) fields.add(`db${db}`, line);
+  }
+}
+
+function shards(source: InfoSource, fields: InfoFields): void {
+  source.spaces.forEach((space, shard) => {
+    let keys = 0;
+    for (let db = 0; db < source.databases; db++) keys += space.count(db);
+    const journal = source.journals[shard];
+    const busy = Math.round(source.shardLoads.busyMicros(shard));
+    const load = `keys=${keys},used_memory=${space.arena.liveBytes()},busy_usec=${busy},latch_waits=${source.latchWaits(shard)}`;
+    const positions = journal.enabled
+      ? `,journal_head=${journal.head()},journal_written=${journal.written()},journal_safe=${journal.durable()}`
+      : '';
+    fields.add(`shard${shard}`, `${load}${positions},owner=${source.owners.ofShard[shard]}`);
+  });
+}
+
+const SECTIONS: readonly { name: string; title: string; write: Section; isDefault: boolean }[] = [
+  { name: 'server', title: 'Server', write: server, isDefault: true },
+  { name: 'clients', title: 'Clients', write: clients, isDefault: true },
+  { name: 'memory', title: 'Memory', write: memory, isDefault: true },
+  { name: 'persistence', title: 'Persistence', write: persistence, isDefault: true },
+  { name: 'stats', title: 'Stats', write: stats, isDefault: true },
+  { name: 'replication', title: 'Replication', write: replication, isDefault: true },
+  { name: 'cpu', title: 'CPU', write: cpu, isDefault: true },
+  { name: 'modules', title: 'Modules', write() {}, isDefault: true },
+  { name: 'commandstats', title: 'Commandstats', write: commandstats, isDefault: false },
+  { name: 'latencystats', title: 'Latencystats', write: latencystats, isDefault: false },
+  { name: 'errorstats', title: 'Errorstats', write: errorstats, isDefault: true },
+  { name: 'cluster', title: 'Cluster', write: cluster, isDefault: true },
+  { name: 'raft', title: 'Raft', write: raftSection, isDefault: false },
+  { name: 'keyspace', title: 'Keyspace', write: keyspace, isDefault: true },
+  { name: 'shards', title: 'Shards', write: shards, isDefault: false },
+];
+
+/** `names`: sections in lower case, or 'default', 'all', 'everything'. Empty: the default sections. */
+export function infoText(
+  source: InfoSource,
+  names: readonly string[],
+  commands: readonly InfoCommand[],
+  counted: Counted = null,
+): string {
+  const all = names.includes('all') || names.includes('everything');
+  const usual = names.length === 0 || names.includes('default');
+  const parts: string[] = [];
+  for (const { name, title, write, isDefault } of SECTIONS) {
+    const isImplied = name === 'raft' ? source.raft !== null && (all || usual) : all || (usual && isDefault);
+    if (!isImplied && !names.includes(name)) continue;
+    const fields = new InfoFields();
+    write(source, fields, commands, counted);
+    parts.push(`# ${title}\r\n${fields.text}`);
+  }
+  return parts.join('\r\n');
+}

@@ -1,0 +1,137 @@
+/**
+ * A latency histogram for each command, in shared memory: INFO latencystats and LATENCY HISTOGRAM.
+ *
+ *   Float64:  [ thread 0: command 0: calls in bucket 0, 1, … | command 1 … ] [ thread 1 … ] … [ baseline of all commands ]
+ *
+ * Buckets are logarithmic: 16 for each power of two nanoseconds, so the error is at most 1/16. The last one ends at 2^36 ns (a minute) and
+ * also counts all longer calls. A sampled call counts as often as the number of calls that it represents.
+ *
+ * Invariant 1: each thread writes its own part only. A reset stores a baseline, which readers subtract.
+ */
+import { doublesOf, sparseBytes } from '../../../native-free-shm/shared-bytes.ts';
+
+const STEP_BITS = 4;
+const STEPS = 1 << STEP_BITS;
+const MAX_EXPONENT = 36;
+const BUCKETS = (MAX_EXPONENT - STEP_BITS + 1) * STEPS;
+const MAX_NANOS = 2 ** MAX_EXPONENT - 1;
+
+export interface LatencyHistogramsMemory {
+  words: SharedArrayBuffer;
+  commands: number;
+  threads: number;
+}
+
+/** Commands that are never called use no memory: the system commits pages when they are written. */
+export function createLatencyHistograms(commands: number, threads: number): LatencyHistogramsMemory {
+  return { words: sparseBytes((threads + 1) * commands * BUCKETS * 8), commands, threads };
+}
+
+function bucketOf(nanos: number): number {
+  if (nanos < STEPS) return nanos;
+  if (nanos >= 2 ** 31) return STEPS + bucketOf(Math.floor(nanos / 2));
+  const shift = 31 - STEP_BITS - Math.clz32(nanos);
+  return shift * STEPS + (nanos >> shift);
+}
+
+/** Upper limit of a bucket, in nanoseconds. */
+function longestOf(bucket: number): number {
+  if (bucket < STEPS) return bucket;
+  const exponent = Math.floor(bucket / STEPS) + STEP_BITS - 1;
+  return (STEPS + (bucket % STEPS) + 1) * 2 ** (exponent - STEP_BITS) - 1;
+}
+
+export class LatencyHistograms {
+  private readonly all: Float64Array;
+  private readonly own: Float64Array;
+  private readonly commands: number;
+  private readonly threads: number;
+
+  /** `thread`: whose part this object writes to. */
+  constructor(memory: LatencyHistogramsMemory, thread: number) {
+    if (!(thread >= 0 && thread < memory.threads)) throw new Error(`thread ${thread} has no latency histograms`);
+    const part = memory.commands * BUCKETS;
+    this.all = doublesOf(memory.words);
+    this.own = new Float64Array(memory.words, thread * part * 8, part);
+    this.commands = memory.commands;
+    this.threads = memory.threads;
+  }
+
+  /** A call took `micros`. It represents `calls` calls. */
+  add(command: number, micros: number, calls: number): void {
+    const nanos = Math.min(Math.max(0, Math.floor(micros * 1000)), MAX_NANOS);
+    this.own[command * BUCKETS + bucketOf(nanos)] += calls;
+  }
+
+  /** The histogram of these commands together, and the sum of its buckets. */
+  private counts(commands: readonly number[]): { counts: Float64Array; total: number } {
+    const stride = this.commands * BUCKETS;
+    const counts = new Float64Array(BUCKETS);
+    let total = 0;
+    for (const command of commands) {
+      for (let bucket = 0; bucket < BUCKETS; bucket++) {
+        const word = command * BUCKETS + bucket;
+        let sum = -this.all[this.threads * stride + word];
+        for (let thread = 0; thread < this.threads; thread++) sum += this.all[thread * stride + word];
+        counts[bucket] += sum;
+        total += sum;
+      }
+    }
+    return { counts, total };
+  }
+
+  /** Percentiles of these commands together, in microseconds. Null: no call was timed. */
+  percentiles(commands: readonly number[], percents: readonly number[]): number[] | null {
+    const { counts, total } = this.counts(commands);
+    if (total === 0) return null;
+    return percents.map((percent) => {
+      const wanted = Math.max(1, (percent / 100) * total);
+      let seen = 0;
+      let bucket = -1;
+      while (bucket < BUCKETS - 1 && seen < wanted - 1e-6) seen += counts[++bucket];
+      return longestOf(bucket) / 1000;
+    });
+  }
+
+  /** How many calls of these commands took how long: the upper limit of each bucket in microseconds, and its calls. */
+  distribution(commands: readonly number[]): [micros: number, calls: number][] {
+    const result: [number, number][] = [];
+    this.counts(commands).counts.forEach((calls, bucket) => {
+      if (calls > 0) result.push([longestOf(bucket) / 1000, calls]);
+    });
+    return result;
+  }
+
+  /**
+   * The cumulative distribution of these commands: how many calls took at most 1, 2, 4 … microseconds. Steps without calls are left out.
+   * Not all calls are timed, so the result is scaled to `calls` calls. Empty: no call was timed.
+   */
+  cumulative(commands: readonly number[], calls: number): [micros: number, calls: number][] {
+    const { counts, total } = this.counts(commands);
+    const result: [number, number][] = [];
+    let seen = 0;
+    let shown = 0;
+    let limitMicros = 1;
+    for (let bucket = 0; bucket < BUCKETS; bucket++) {
+      if (counts[bucket] === 0) continue;
+      while (longestOf(bucket) > limitMicros * 1000) {
+        if (seen > shown) result.push([limitMicros, Math.round((seen / total) * calls)]);
+        shown = seen;
+        limitMicros *= 2;
+      }
+      seen += counts[bucket];
+    }
+    if (seen > shown) result.push([limitMicros, calls]);
+    return result;
+  }
+
+  reset(): void {
+    const stride = this.commands * BUCKETS;
+    for (let word = 0; word < stride; word++) {
+      let sum = 0;
+      for (let thread = 0; thread < this.threads; thread++) sum += this.all[thread * stride + word];
+      // without a change there is no write, and the page stays uncommitted
+      if (sum !== this.all[this.threads * stride + word]) this.all[this.threads * stride + word] = sum;
+    }
+  }
+}

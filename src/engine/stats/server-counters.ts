@@ -1,0 +1,68 @@
+/** Counters for INFO. Each thread has a Float64Array and needs no lock: `counters[COUNTER.changes]++`. INFO shows the sums. */
+import type { Counters } from '../../../native-free-shm/counters.ts';
+
+/** Counters that CONFIG RESETSTAT keeps: save points use the changes, memory and threads in use are no statistics, and monitoring tools follow the busy time of threads. */
+export const KEPT_COUNTERS: readonly string[] = [
+  'fixedConnections',
+  'servingWorkers',
+  'changes',
+  'scriptHeapBytes',
+  'busyMs',
+  'localDeadlines',
+  'cachedLinks',
+];
+
+export const COUNTER_NAMES = [
+  'connectionsReceived',
+  'connectionsRejected',
+  'commandsProcessed',
+  'netInputBytes',
+  'netOutputBytes',
+  'readsProcessed',
+  'writesProcessed',
+  'expiredKeys',
+  'evictedKeys',
+  'keyspaceHits',
+  'keyspaceMisses',
+  'protocolErrors',
+  'latchCollisions',
+  'latchWaits',
+  'latchTurns',
+  'forwardedCommands',
+  'relayedCommands',
+  'singleShardCommands',
+  'ownerCommands',
+  'connectionMoves',
+  'fixedConnections',
+  'servingWorkers',
+  'outputLimitDisconnections',
+  'inputLimitDisconnections',
+  'changes',
+  'throttledWrites',
+  'admittedWrites',
+  'scriptsTakenBack',
+  'evictedClients',
+  'evictedScripts',
+  'deniedAuthentications',
+  'deniedCommands',
+  'deniedKeys',
+  'deniedChannels',
+  'expiredFields',
+  'scriptHeapBytes',
+  'busyMs',
+  'replicaOutputBytes',
+  'fullSyncs',
+  'partialSyncs',
+  'refusedPartialSyncs',
+  'replicationInputBytes',
+  'failedMasterCommands',
+  'cachedLinks',
+  'localDeadlines',
+] as const;
+export type CounterName = (typeof COUNTER_NAMES)[number];
+export type ServerCounters = Counters<CounterName>;
+
+/** Index of each counter in a thread's array. */
+export const COUNTER: Readonly<Record<CounterName, number>> = Object.fromEntries(
+  COUNTER_NAMES.map((name, index) => [name, index]),
+) as Record<CounterName, number>;

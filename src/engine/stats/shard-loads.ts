@@ -1,0 +1,47 @@
+/**
+ * How long the shards were busy with commands, in shared memory.
+ *
+ *   Float64:  [ thread 0: microseconds of shard 0, 1, … | to the end of its cache line ] [ thread 1 … ] …
+ *
+ * It comes from the timed commands, of which each counts for the others that it represents (src/engine/dispatch/command-timing.ts). So it is an
+ * estimate, and an untimed command costs nothing. Each thread writes its own part only.
+ */
+const LINE_DOUBLES = 16;
+
+export interface ShardLoadsMemory {
+  words: SharedArrayBuffer;
+  shards: number;
+}
+
+function partDoubles(shards: number): number {
+  return Math.ceil(shards / LINE_DOUBLES) * LINE_DOUBLES;
+}
+
+export function createShardLoads(shards: number, threads: number): ShardLoadsMemory {
+  return { words: new SharedArrayBuffer(partDoubles(shards) * threads * 8), shards };
+}
+
+export class ShardLoads {
+  private readonly all: Float64Array;
+  private readonly own: Float64Array;
+  private readonly stride: number;
+
+  /** `thread`: whose part this object writes to. */
+  constructor(memory: ShardLoadsMemory, thread: number) {
+    this.stride = partDoubles(memory.shards);
+    this.all = new Float64Array(memory.words);
+    this.own = this.all.subarray(thread * this.stride, thread * this.stride + memory.shards);
+  }
+
+  /** A command held the first `count` of `shards` for `micros`. */
+  add(shards: Int32Array, count: number, micros: number): void {
+    for (let i = 0; i < count; i++) this.own[shards[i]] += micros;
+  }
+
+  /** Since the start. */
+  busyMicros(shard: number): number {
+    let sum = 0;
+    for (let at = shard; at < this.all.length; at += this.stride) sum += this.all[at];
+    return sum;
+  }
+}

@@ -1,0 +1,66 @@
+/**
+ * Published messages between the workers and the thread of the cluster bus.
+ *
+ *   PUBLISH on a worker ──► a log with one reader ──► BusMessages.listen ──► other nodes
+ *   other nodes ──► BusMessages.deliver ──► the event log of the workers
+ */
+
+import { Doorbell } from '../../../native-free-shm/doorbell.ts';
+import { EVENT, EventLog, type LogRecord, READ_ALL, READ_LOST, WANT } from '../../engine/pubsub/event-log.ts';
+import type { BusLogMemory, PubsubMemory } from '../../engine/pubsub/pubsub-memory.ts';
+import { SubscriptionRegistry } from '../../engine/pubsub/subscription-registry.ts';
+import type { Publication } from './bus/packet.ts';
+
+/** The log of messages for other nodes. Its `ringListeners` wakes the thread of the bus. */
+export function busLog({ log, doorbell }: BusLogMemory): EventLog {
+  const bell = new Doorbell(new Int32Array(doorbell), 0);
+  return new EventLog(log, 0, () => bell.ring());
+}
+
+/** For the thread of the bus. */
+export class BusMessages {
+  private readonly outgoing: EventLog;
+  private readonly doorbell: Doorbell;
+  private readonly local: EventLog;
+  private readonly registry: SubscriptionRegistry;
+
+  constructor(
+    memory: PubsubMemory,
+    { mostWorkers, hashKey }: { mostWorkers: number; hashKey: [number, number] },
+    ringWorker: (worker: number) => void,
+  ) {
+    this.outgoing = busLog(memory.bus!);
+    this.doorbell = new Doorbell(new Int32Array(memory.bus!.doorbell), 0);
+    // this thread only publishes there, which needs no worker number of its own
+    this.local = new EventLog(memory.log, 0, ringWorker);
+    this.registry = new SubscriptionRegistry(memory.registry, 0, mostWorkers, hashKey);
+  }
+
+  /** Calls `send` for each message of this node's clients. `onLoss`: this thread fell a whole log behind, and has skipped messages. */
+  listen(send: (publication: Publication) => void, onLoss: () => void): void {
+    const show = ({ kind, buf, aStart, aEnd, bEnd }: LogRecord): void => {
+      const own = Buffer.from(buf.subarray(aStart, bEnd));
+      const edge = aEnd - aStart;
+      send({ isSharded: kind === EVENT.shardMessage, channel: own.subarray(0, edge), message: own.subarray(edge) });
+    };
+    this.outgoing.want(WANT.subscriptions, true);
+    this.doorbell.listen(() => {
+      const outcome = this.outgoing.read(show);
+      if (outcome === READ_LOST) onLoss();
+      return outcome !== READ_ALL;
+    });
+  }
+
+  /** Gives a message of another node to the subscribers of this one. False: it is too long. */
+  deliver({ isSharded, channel, message }: Publication): boolean {
+    if (channel.length + message.length > this.local.maxBytes) return false;
+    const both = Buffer.concat([channel, message]);
+    this.registry.publish(isSharded, this.local, both, 0, channel.length, channel.length, both.length);
+    this.local.ringListeners();
+    return true;
+  }
+
+  close(): void {
+    this.doorbell.close();
+  }
+}

@@ -1,0 +1,75 @@
+/** Figures of the cluster bus that change with each packet. The cluster thread replaces them ten times a second; the topology table has the rest. */
+import { sparseBytes } from '../../../native-free-shm/shared-bytes.ts';
+import { SharedJson } from '../../../native-free-shm/shared-json.ts';
+import type { NodeRecord } from './bus/bus-types.ts';
+
+export type Contact = Pick<NodeRecord, 'pingSent' | 'pongReceived' | 'isConnected' | 'offset'>;
+
+export interface LinkReport {
+  /** `to`: this node has dialled it. */
+  direction: 'to' | 'from';
+  node: string;
+  createdMs: number;
+  unsentBytes: number;
+}
+
+export interface BusFigures {
+  /** By node id. */
+  contacts: Record<string, Contact | undefined>;
+  links: LinkReport[];
+  /** Numbers of packets, in the order of PACKET_TYPES. */
+  sent: number[];
+  received: number[];
+  /** Links that were closed because of cluster-link-sendbuf-limit. */
+  overflows: number;
+}
+
+export const NO_FIGURES: BusFigures = { contacts: {}, links: [], sent: [], received: [], overflows: 0 };
+
+export interface BusStatusMemory {
+  figures: SharedArrayBuffer;
+  /** One Int32. */
+  linkKills: SharedArrayBuffer;
+}
+
+/** A node and its two links need 400 bytes. */
+const FIGURES_BYTES = 1 << 24;
+
+export function createBusStatus(): BusStatusMemory {
+  return { figures: sparseBytes(FIGURES_BYTES), linkKills: new SharedArrayBuffer(4) };
+}
+
+export class BusStatus {
+  private readonly json: SharedJson<BusFigures>;
+  private readonly linkKills: Int32Array;
+
+  constructor(memory: BusStatusMemory) {
+    this.json = new SharedJson(memory.figures);
+    this.linkKills = new Int32Array(memory.linkKills);
+  }
+
+  get figures(): BusFigures {
+    return this.json.read() ?? NO_FIGURES;
+  }
+
+  publish(figures: BusFigures): void {
+    this.json.write(figures);
+  }
+
+  get linkCount(): number {
+    return this.figures.links.length;
+  }
+
+  get unsentBytes(): number {
+    return this.figures.links.reduce((sum, link) => sum + link.unsentBytes, 0);
+  }
+
+  /** A DEBUG CLUSTERLINK KILL is on its way to the cluster thread. Published messages take a shorter way, and must not overtake it. */
+  get expectsLinkKill(): boolean {
+    return Atomics.load(this.linkKills, 0) > 0;
+  }
+
+  countLinkKill(step: 1 | -1): void {
+    Atomics.add(this.linkKills, 0, step);
+  }
+}

@@ -1,0 +1,20 @@
+/** The view of the cluster bus as a topology. */
+
+import type { ClusterNode, Topology } from '../../storage/shard/topology.ts';
+import type { BusView, NodeRecord } from './bus/bus-types.ts';
+import { flagsText } from './bus/nodes-conf.ts';
+import { FLAG } from './bus/packet.ts';
+
+function clusterNode(record: NodeRecord): ClusterNode {
+  const { id, groupId, ip, hostname, port, tlsPort, busPort, master, epoch, slots, flags } = record;
+  return {
+    ...{ id, groupId, ip, hostname, port, tlsPort, busPort, master, epoch, slots },
+    health: (flags & FLAG.failed) === 0 ? 'online' : 'fail',
+    flags: flagsText(flags).split(','),
+  };
+}
+
+export function busTopology({ currentEpoch, nodes, isUp, migrating, importing }: BusView): Topology {
+  const bus = { isUp, migrating, importing };
+  return { epoch: currentEpoch, nodes: nodes.map(clusterNode), shares: [], workers: [], bus };
+}

@@ -1,0 +1,104 @@
+/** What other nodes say about their role and their slots. Of two claims for a slot, the one with the higher epoch wins. */
+import type { SlotRange } from '../../../storage/shard/topology.ts';
+import type { BusState } from './bus-state.ts';
+import { type KnownNode, type Link, NEVER } from './known-node.ts';
+import { ping } from './link-upkeep.ts';
+import { assignSlots, followSuccessor, makeMaster, makeReplica, setOwnEpoch } from './node-roles.ts';
+import { broadcast, headerOf, send } from './outgoing-packets.ts';
+import type { Header } from './packet.ts';
+import { intersect, sameSlots, subtract, union } from './slot-ranges.ts';
+
+/** `askedAt`: when the ping left that this header answers, or NEVER. */
+export function learnClaim(state: BusState, sender: KnownNode, header: Header, link: Link, askedAt: number): void {
+  // A packet on one link can overtake a packet on the other. Only the answer to a later ping is certainly newer.
+  if (goesBack(sender, header) && askedAt <= sender.changedAt) {
+    if (sender.awaitedSince === NEVER) ping(state, sender);
+    return;
+  }
+  if (header.master === null) {
+    acceptClaim(state, sender, header.epoch, header.slots);
+    resolveCollision(state, sender, header.epoch);
+  } else acceptReplica(state, sender, header, state.find(header.master) ?? null);
+  if (header.epoch >= sender.head.epoch && sameSlots(header.slots, sender.head.slots)) return;
+  const owners = new Set(newerOwners(state, header));
+  // A replica that has missed the first slots of its master names no slot, and would never replace it.
+  if (sender.head.epoch > header.epoch && sender.head.claimed.length > 0) owners.add(sender.head);
+  for (const owner of owners) if (owner !== sender) sendUpdate(state, link, owner);
+}
+
+function goesBack(sender: KnownNode, header: Header): boolean {
+  if (sender.isMaster) return header.epoch < sender.epoch && (header.master === null || sender.isVoter);
+  return header.master === null && header.epoch <= sender.epoch;
+}
+
+/** The masters that claim some of the header's slots with a higher epoch. */
+export function newerOwners(state: BusState, { epoch, slots }: Header): KnownNode[] {
+  return state.nodes().filter((node) => node.epoch > epoch && intersect(node.claimed, slots).length > 0);
+}
+
+function sendUpdate(state: BusState, link: Link, owner: KnownNode): void {
+  const header = headerOf(state);
+  const isMine = owner === state.myself;
+  if (isMine && header.master !== null) return;
+  const { epoch, slots } = isMine ? header : { epoch: owner.epoch, slots: owner.claimed };
+  send(state, link, { type: 'update', header, node: owner.id, epoch, slots });
+}
+
+/** A claim that a third node passes on. */
+export function onUpdate(state: BusState, id: string, epoch: number, slots: SlotRange[]): void {
+  const node = state.find(id);
+  if (node !== undefined && node !== state.myself && epoch > node.epoch) acceptClaim(state, node, epoch, slots);
+}
+
+function acceptReplica(state: BusState, sender: KnownNode, header: Header, master: KnownNode | null): void {
+  if (master === sender) return;
+  if (sender.isVoter && master !== null && master !== state.myself) {
+    // The loser's news has come before the winner's. Without this its slots would have no owner in between.
+    const handedOver = intersect(header.slots, sender.slots);
+    onUpdate(state, master.id, header.epoch, union(intersect(header.slots, master.claimed), handedOver));
+    if (master.isMaster) assignSlots(state, intersect(handedOver, sender.slots), master);
+  }
+  makeReplica(state, sender, master);
+}
+
+function acceptClaim(state: BusState, claimant: KnownNode, epoch: number, slots: SlotRange[]): void {
+  const wasInMyGroup = claimant.master === state.myself.head;
+  const wasReset = !claimant.isMaster && slots.length === 0;
+  makeMaster(state, claimant);
+  if (wasReset) claimant.groupId = claimant.id;
+  if (epoch > claimant.epoch) {
+    claimant.epoch = epoch;
+    claimant.changedAt = state.now;
+    state.seeEpoch(epoch);
+    state.changed();
+  }
+  if (sameSlots(slots, claimant.claimed)) return;
+  const released = subtract(claimant.slots, slots);
+  if (!sameSlots(released, claimant.released)) state.changed();
+  claimant.released = released;
+
+  let won = subtract(slots, claimant.slots);
+  for (const owner of state.voters()) if (owner.epoch >= epoch) won = subtract(won, owner.claimed);
+  const lost = intersect(won, state.myself.head.slots);
+  assignSlots(state, won, claimant);
+  if (lost.length === 0) return;
+  // This node will delete the keys. The claimant may die before all have heard it, and its replicas must inherit the slots.
+  if (state.myself.isMaster && !wasInMyGroup)
+    broadcast(state, { type: 'update', header: headerOf(state), node: claimant.id, epoch, slots });
+  onGroupLoss(state, lost, claimant, wasInMyGroup || sameSlots(lost, slots));
+}
+
+function onGroupLoss(state: BusState, lost: SlotRange[], winner: KnownNode, isFailover: boolean): void {
+  const { myself, settings } = state;
+  const isEmpty = myself.head.claimed.length === 0;
+  if (isEmpty && (isFailover || settings.allowsReplicaMigration)) followSuccessor(state, winner);
+  else if (myself.isMaster) state.lostSlots = union(state.lostSlots, lost);
+}
+
+/** Two masters with one epoch could both keep a slot. The one with the smaller id takes a new epoch. */
+function resolveCollision(state: BusState, other: KnownNode, epoch: number): void {
+  const { myself } = state;
+  if (!myself.isMaster || epoch !== myself.epoch || myself.id > other.id) return;
+  state.log('verbose', `configEpoch collision with node ${other.id}`);
+  setOwnEpoch(state, state.currentEpoch + 1);
+}

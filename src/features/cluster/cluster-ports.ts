@@ -1,0 +1,51 @@
+/** `cluster-ports` on the acceptor: fills the topology table from the owners of the shards and the ports that tcp-listeners.ts has opened. */
+import type { SettingsStore } from '../../config/settings-store.ts';
+import { randomHex } from '../../env/random.ts';
+import type { ShardAccess } from '../../storage/shard/shard-access.ts';
+import type { ShardOwners } from '../../storage/shard/shard-owners.ts';
+import { openTopology, type TopologyTable } from '../../storage/shard/topology.ts';
+import { WorkerNodes } from './commands/worker-nodes.ts';
+
+/** cluster-announce-ip takes any text, and the table has a fixed size. */
+const LONGEST_ADDRESS = 255;
+
+/** The ports of the nodes follow the main port. */
+export function portOfNode(mainPort: number, node: number): number {
+  return mainPort + 1 + node;
+}
+
+export class ClusterPorts {
+  private readonly settings: SettingsStore;
+  private readonly owners: ShardOwners;
+  private readonly table: TopologyTable;
+  private readonly nodes: WorkerNodes;
+
+  constructor(settings: SettingsStore, access: ShardAccess, memory: SharedArrayBuffer) {
+    this.settings = settings;
+    this.owners = access.owners;
+    this.table = openTopology(memory);
+    this.nodes = new WorkerNodes(access.shardOfSlot, access.owners.ofShard, () => randomHex(20));
+  }
+
+  /** The number of nodes that need a port. */
+  get wanted(): number {
+    return this.owners.inService;
+  }
+
+  workerOf(node: number): number {
+    return this.nodes.workerOf(node, this.owners.ofShard, this.owners.inService);
+  }
+
+  /** `count` nodes listen behind these main ports; 0: there is no such port. */
+  publish(count: number, port: number, tlsPort: number): void {
+    const { settings } = this;
+    const addresses = Array.from({ length: count }, (_, node) => ({
+      ip: settings.text('cluster-announce-ip').slice(0, LONGEST_ADDRESS),
+      hostname: settings.text('cluster-announce-hostname'),
+      port: port && portOfNode(settings.number('cluster-announce-port') || port, node),
+      tlsPort: tlsPort && portOfNode(settings.number('cluster-announce-tls-port') || tlsPort, node),
+    }));
+    if (!this.table.write(this.nodes.update(this.owners.ofShard, addresses, this.owners.inService)))
+      throw new Error('the topology table is too small');
+  }
+}

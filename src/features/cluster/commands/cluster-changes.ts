@@ -1,0 +1,132 @@
+/** The subcommands that the cluster thread runs. Here their arguments become orders; the client waits for the reply. */
+
+import { ERR, wrongFormError } from '../../../engine/api/errors.ts';
+import type { Session } from '../../../engine/api/session.ts';
+import type { SessionHandler } from '../../../engine/api/spec.ts';
+import type { Args } from '../../../resp/args.ts';
+import { parseLong } from '../../../resp/numbers.ts';
+import { SLOTS } from '../../../storage/keyspace/slot.ts';
+import type { SlotRange } from '../../../storage/shard/topology.ts';
+import { BUS_PORT_DISTANCE, type BusOrder, MOST_EPOCH } from '../bus-orders.ts';
+
+/** Returns the order, or an error. */
+export type OrderParser = (args: Args, session: Session) => BusOrder | string;
+
+const BAD_SLOT = 'ERR Invalid or out of range slot';
+const LONGEST_WORD = 256;
+
+/** `otherwise` runs if cluster mode is off. */
+export function withBus(handler: SessionHandler, otherwise: SessionHandler): SessionHandler {
+  return (session, args, reply) => (session.server.bus ? handler : otherwise)(session, args, reply);
+}
+
+export function ordering(parse: OrderParser): SessionHandler {
+  return (session, args, reply) => {
+    const { control, scripting, thread, bus } = session.server;
+    // a script cannot wait for another thread
+    if (scripting.store.runsOn(thread)) return reply.error('ERR The cluster cannot be changed from a script');
+    const order = parse(args, session);
+    if (typeof order === 'string') return reply.error(order);
+    if (order.name === 'kill-link') bus!.countLinkKill(1);
+    control.ask(session, { kind: 'cluster', orders: [order] });
+  };
+}
+
+/** It may appear in an error, so it is cut. */
+function wordAt({ buf, starts, ends }: Args, index: number): string {
+  return buf.toString('latin1', starts[index], Math.min(ends[index], starts[index] + LONGEST_WORD));
+}
+
+function numberAt(args: Args, index: number): number {
+  return parseLong(args.buf, args.starts[index], args.ends[index]);
+}
+
+function isSlot(number: number): boolean {
+  return number >= 0 && number < SLOTS;
+}
+
+export function plainOrder(name: 'bumpepoch' | 'flushslots' | 'saveconfig'): OrderParser {
+  return () => ({ name });
+}
+
+export function nodeOrder(name: 'forget' | 'replicate' | 'count-failure-reports'): OrderParser {
+  return (args) => ({ name, node: wordAt(args, 2) });
+}
+
+/** `width`: 1 for single slots, 2 for ranges. */
+export function slotsOrder(name: 'addslots' | 'delslots', width: 1 | 2): OrderParser {
+  return (args) => {
+    if (args.count % width !== 0) return `ERR wrong number of arguments for 'cluster|${name}range' command`;
+    const slots: SlotRange[] = [];
+    for (let i = 2; i < args.count; i += width) {
+      const first = numberAt(args, i);
+      const last = numberAt(args, i + width - 1);
+      if (!isSlot(first) || !isSlot(last)) return BAD_SLOT;
+      if (first > last) return `ERR start slot number ${first} is greater than end slot number ${last}`;
+      // a longer list names a slot twice by then, which is an error
+      if (slots.length <= SLOTS) slots.push([first, last]);
+    }
+    return { name, slots };
+  };
+}
+
+export const setSlotOrder: OrderParser = (args, { server }) => {
+  if (server.replication.follows) return 'ERR Please use SETSLOT only with masters.';
+  const slot = numberAt(args, 2);
+  if (!isSlot(slot)) return BAD_SLOT;
+  const action = wordAt(args, 3).toLowerCase();
+  if (args.count === 4 && action === 'stable') return { name: 'setslot-stable', slot };
+  if (args.count === 5 && (action === 'migrating' || action === 'importing' || action === 'node'))
+    return { name: `setslot-${action}`, slot, node: wordAt(args, 4) };
+  return 'ERR Invalid CLUSTER SETSLOT action or number of arguments. Try CLUSTER HELP';
+};
+
+/** The cluster thread checks the address. */
+export const meetOrder: OrderParser = (args, { server }) => {
+  if (args.count > 5) return wrongFormError(args, 'CLUSTER');
+  const port = numberAt(args, 3);
+  if (Number.isNaN(port)) return `ERR Invalid base port specified: ${wordAt(args, 3)}`;
+  const busPort = args.count === 5 ? numberAt(args, 4) : port + BUS_PORT_DISTANCE;
+  if (Number.isNaN(busPort)) return `ERR Invalid bus port specified: ${wordAt(args, 4)}`;
+  const ports = server.settings.flag('tls-cluster') ? { port: 0, tlsPort: port } : { port, tlsPort: 0 };
+  return { name: 'meet', address: { ip: wordAt(args, 2), ...ports, busPort } };
+};
+
+export const failoverOrder: OrderParser = (args) => {
+  if (args.count > 3) return wrongFormError(args, 'CLUSTER');
+  if (args.count === 2) return { name: 'failover', mode: 'default' };
+  const mode = wordAt(args, 2).toLowerCase();
+  return mode === 'force' || mode === 'takeover' ? { name: 'failover', mode } : ERR.SYNTAX;
+};
+
+export const resetOrder: OrderParser = (args) => {
+  if (args.count > 3) return wrongFormError(args, 'CLUSTER');
+  const mode = args.count === 2 ? 'soft' : wordAt(args, 2).toLowerCase();
+  return mode === 'soft' || mode === 'hard' ? { name: 'reset', isHard: mode === 'hard' } : ERR.SYNTAX;
+};
+
+export const epochOrder: OrderParser = (args) => {
+  const epoch = numberAt(args, 2);
+  if (Number.isNaN(epoch)) return ERR.NOT_INTEGER;
+  if (epoch < 0 || epoch > MOST_EPOCH) return `ERR Invalid config epoch specified: ${wordAt(args, 2)}`;
+  return { name: 'set-config-epoch', epoch };
+};
+
+function debugCommand(parse: OrderParser): SessionHandler {
+  return withBus(ordering(parse), (_session, _args, reply) =>
+    reply.error('ERR Debug option only available for cluster mode enabled setup!'),
+  );
+}
+
+export const debugClusterLink = debugCommand((args) => {
+  if (args.count !== 5 || !args.equalsIgnoreCase(2, 'kill')) return wrongFormError(args, 'DEBUG');
+  const direction = wordAt(args, 3).toLowerCase();
+  if (!['to', 'from', 'all'].includes(direction)) return `ERR Unknown direction ${wordAt(args, 3)}`;
+  return { name: 'kill-link', direction, node: wordAt(args, 4) };
+});
+
+export const debugDropPackets = debugCommand((args) => {
+  if (args.count !== 3) return wrongFormError(args, 'DEBUG');
+  const type = numberAt(args, 2);
+  return Number.isNaN(type) ? ERR.NOT_INTEGER : { name: 'drop-packets', type };
+});

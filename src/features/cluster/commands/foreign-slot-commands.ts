@@ -1,0 +1,154 @@
+/**
+ * What the masters of Redis and Valkey send to their replicas about whole slots: TRIMSLOTS, CLUSTER FLUSHSLOT and CLUSTER SYNCSLOTS. They also
+ * stand in append-only files. Clients cannot send them: a node deletes the keys of lost slots by itself, and they could hit a slot that it imports.
+ */
+
+import { forEachEntry } from '../../../commands/generic/keys-scan.ts';
+import type { CommandContext } from '../../../engine/api/command-context.ts';
+import { ERR } from '../../../engine/api/errors.ts';
+import type { Session } from '../../../engine/api/session.ts';
+import type { CommandSpec } from '../../../engine/api/spec.ts';
+import {
+  block,
+  commandFamily,
+  integer,
+  NONDETERMINISTIC,
+  oneOf,
+  optional,
+  several,
+  text,
+  token,
+} from '../../../engine/api/spec-parts.ts';
+import type { Args } from '../../../resp/args.ts';
+import { parseLong } from '../../../resp/numbers.ts';
+import type { ReplyWriter } from '../../../resp/reply-writer.ts';
+import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
+import { SLOTS, slotOf } from '../../../storage/keyspace/slot.ts';
+
+const ONLY_FROM_MASTERS = 'ERR Only the master of this server can send this command';
+const BAD_SLOT = 'ERR Invalid or out of range slot';
+/** A DEL record needs at most this many bytes besides its key. */
+const RECORD_BYTES = 64;
+
+const numberAt = (args: Args, at: number): number => parseLong(args.buf, args.starts[at], args.ends[at]);
+
+/** TRIMSLOTS RANGES count first last [first last …] */
+function trimSlots(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
+  if (!ctx.isRecord) return reply.error(ONLY_FROM_MASTERS);
+  if (!args.equalsIgnoreCase(1, 'ranges') || args.count !== 3 + 2 * numberAt(args, 2)) return reply.error(ERR.SYNTAX);
+  const chosen = new Uint8Array(SLOTS);
+  for (let at = 3; at < args.count; at += 2) {
+    const [first, last] = [numberAt(args, at), numberAt(args, at + 1)];
+    if (!(first >= 0 && first <= last && last < SLOTS)) return reply.error(BAD_SLOT);
+    chosen.fill(1, first, last + 1);
+  }
+  deleteSlots(ctx, chosen, reply);
+}
+
+/** CLUSTER FLUSHSLOT slot [ASYNC | SYNC] */
+function flushSlot(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
+  if (!ctx.isRecord) return reply.error(ONLY_FROM_MASTERS);
+  const slot = numberAt(args, 2);
+  if (!(slot >= 0 && slot < SLOTS)) return reply.error(BAD_SLOT);
+  deleteSlots(ctx, new Uint8Array(SLOTS).fill(1, slot, slot + 1), reply);
+}
+
+/** CLUSTER SYNCSLOTS tells how an atomic slot migration goes. Its keys and deletions come as other commands, so there is nothing to do. */
+function syncSlots(session: Session, _args: Args, reply: ReplyWriter): void {
+  if (session.server.replication.follows && session.user === session.server.users.server) reply.ok();
+  else reply.error(ONLY_FROM_MASTERS);
+}
+
+/** Deletes the keys of the chosen slots in all databases. The journal gets a DEL for each, which every version of Redis can read. */
+function deleteSlots(ctx: CommandContext, chosen: Uint8Array, reply: ReplyWriter): void {
+  const found: { ks: Keyspace; db: number; entries: number[] }[] = [];
+  for (const ks of ctx.spaces) {
+    if (!chosen.some((isChosen, slot) => isChosen === 1 && ctx.shardOfSlot[slot] === ks.shard)) continue;
+    let bytes = 0;
+    for (let db = 0; db < ks.databases; db++) {
+      const entries = entriesIn(ks, db, chosen);
+      for (const h of entries) {
+        ks.key(h);
+        bytes += RECORD_BYTES + ks.kEnd - ks.kStart;
+      }
+      found.push({ ks, db, entries });
+    }
+    if (!ctx.records.hasRoom(ks.shard, bytes, ctx.isBatch)) return reply.error(ERR.JOURNAL_FULL);
+  }
+  for (const { ks, db, entries } of found) for (const h of entries) deleteEntry(ctx, ks, db, h);
+  reply.ok();
+}
+
+/** Only cluster mode has an index by slot, but a server without it can follow a node of a cluster, too. */
+function entriesIn(ks: Keyspace, db: number, chosen: Uint8Array): number[] {
+  const entries: number[] = [];
+  if (ks.count(db) === 0) return entries;
+  if (ks.slots === null) {
+    forEachEntry([ks], db, (_, h) => {
+      ks.key(h);
+      if (chosen[slotOf(ks.kBuf, ks.kStart, ks.kEnd)] === 1) entries.push(h);
+    });
+  } else {
+    for (let slot = chosen.indexOf(1); slot >= 0; slot = chosen.indexOf(1, slot + 1))
+      for (const h of ks.slots.entries(db, slot, Number.POSITIVE_INFINITY, 0)) entries.push(h);
+  }
+  return entries;
+}
+
+function deleteEntry(ctx: CommandContext, ks: Keyspace, db: number, h: number): void {
+  ctx.changes?.addKey(ks.shard, ks.hashOf(h));
+  const record = ctx.effectIn(ks, db, 2);
+  record.argText('DEL');
+  ks.key(h);
+  ctx.signalKeyEvent(ks, db, ks.kBuf, ks.kStart, ks.kEnd, null);
+  record.arg(ks.kBuf, ks.kStart, ks.kEnd);
+  ks.remove(db, h);
+  ctx.dirty++;
+}
+
+const DETAILS: Partial<CommandSpec> = { acl: ['keyspace', 'dangerous'], reach: 'all', freesOnly: true };
+const COMPLEXITY = 'O(N) for N keys in the slots; without cluster mode, in their shards';
+
+export const TRIMSLOTS = commandFamily('server')('trimslots', '8.4.0', -5, ['write'], [], {
+  ...DETAILS,
+  summary: 'Internal: a Redis master has its replicas delete the keys of slots.',
+  complexity: COMPLEXITY,
+  arguments: [
+    {
+      ...block('ranges', integer('numranges'), several(block('slots', integer('startslot'), integer('endslot')))),
+      token: 'RANGES',
+    },
+  ],
+  run: trimSlots,
+});
+
+export const FLUSHSLOT = commandFamily('cluster')(
+  'flushslot',
+  '9.0.0',
+  -3,
+  ['write', 'admin', 'no_async_loading'],
+  [],
+  {
+    ...DETAILS,
+    summary: 'Internal: a Valkey master has its replicas delete the keys of a slot.',
+    complexity: COMPLEXITY,
+    arguments: [integer('slot'), optional(oneOf('flush-type', token('ASYNC'), token('SYNC')))],
+    run: flushSlot,
+  },
+);
+
+export const SYNCSLOTS = commandFamily('cluster')(
+  'syncslots',
+  '8.4.0',
+  -3,
+  ['admin', 'stale', 'no_async_loading'],
+  [],
+  {
+    tips: NONDETERMINISTIC,
+    summary: 'Internal: a master of Redis or Valkey tells its replicas about a slot migration.',
+    complexity: 'O(1)',
+    docFlags: ['syscmd'],
+    arguments: [several(text('argument'))],
+    session: syncSlots,
+  },
+);

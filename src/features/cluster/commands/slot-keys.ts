@@ -1,0 +1,63 @@
+/** CLUSTER KEYSLOT, COUNTKEYSINSLOT and GETKEYSINSLOT. Only cluster mode has an index by slot: without it the last two read the keys of the slot's shard. */
+
+import { forEachEntry, replyKey } from '../../../commands/generic/keys-scan.ts';
+import type { CommandContext } from '../../../engine/api/command-context.ts';
+import { ERR } from '../../../engine/api/errors.ts';
+import type { Session } from '../../../engine/api/session.ts';
+import type { Args } from '../../../resp/args.ts';
+import { parseLong } from '../../../resp/numbers.ts';
+import type { ReplyWriter } from '../../../resp/reply-writer.ts';
+import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
+import { SLOTS, slotOf } from '../../../storage/keyspace/slot.ts';
+import { hasTopology } from './cluster-topology.ts';
+
+const numberAt = (args: Args, at: number): number => parseLong(args.buf, args.starts[at], args.ends[at]);
+const isSlot = (slot: number): boolean => slot >= 0 && slot < SLOTS;
+
+export function keySlot(_session: Session, args: Args, reply: ReplyWriter): void {
+  reply.integer(slotOf(args.buf, args.starts[2], args.ends[2]));
+}
+
+export function shardOfSlotArgument(
+  args: Args,
+  _spaces: readonly Keyspace[],
+  _db: number,
+  shardOfSlot: Uint8Array,
+): number {
+  const slot = numberAt(args, 2);
+  return isSlot(slot) ? shardOfSlot[slot] : 0;
+}
+
+/** Like a node of Redis, a node that never had the slot finds none. */
+function entriesIn(ctx: CommandContext, slot: number): number[] {
+  const entries: number[] = [];
+  const shard = ctx.shardOfSlot[slot];
+  if (ctx.session!.share?.hasOwned[shard] === false) return entries;
+  forEachEntry([ctx.spaceOf(shard)], ctx.db, (ks, h) => {
+    ks.key(h);
+    if (slotOf(ks.kBuf, ks.kStart, ks.kEnd) === slot && !ctx.isExpired(ks, h)) entries.push(h);
+  });
+  return entries;
+}
+
+export function countKeysInSlot(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
+  if (ctx.session === null || !hasTopology(ctx.session)) return reply.error(ERR.NO_CLUSTER);
+  const slot = numberAt(args, 2);
+  if (Number.isNaN(slot)) return reply.error(ERR.NOT_INTEGER);
+  if (!isSlot(slot)) return reply.error('ERR Invalid slot');
+  const { slots } = ctx.spaceOf(ctx.shardOfSlot[slot]);
+  reply.integer(slots?.count(ctx.db, slot) ?? entriesIn(ctx, slot).length);
+}
+
+export function getKeysInSlot(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
+  if (ctx.session === null || !hasTopology(ctx.session)) return reply.error(ERR.NO_CLUSTER);
+  const slot = numberAt(args, 2);
+  const count = numberAt(args, 3);
+  if (Number.isNaN(slot) || Number.isNaN(count)) return reply.error(ERR.NOT_INTEGER);
+  if (!isSlot(slot) || count < 0) return reply.error('ERR Invalid slot or number of keys');
+  const ks = ctx.spaceOf(ctx.shardOfSlot[slot]);
+  // as in Redis, expired keys are listed: SETSLOT needs an empty slot, and MIGRATE removes them
+  const entries = ks.slots?.entries(ctx.db, slot, count, ctx.random32()) ?? entriesIn(ctx, slot).slice(0, count);
+  reply.array(entries.length);
+  for (const h of entries) replyKey(reply, ks, h);
+}

@@ -1,0 +1,79 @@
+/** The settings and addresses of the bus. */
+
+import { isIP, SocketAddress } from 'node:net';
+import { missingPortError } from '../../../config/listeners.ts';
+import type { SettingsStore } from '../../../config/settings-store.ts';
+import { clientPortSetting } from '../../raft/node/own-address.ts';
+import type { BusSettings } from '../bus/bus-types.ts';
+import type { Address } from '../bus/packet.ts';
+import { BUS_PORT_DISTANCE } from '../bus-orders.ts';
+
+const MOST_PORT = 65535;
+/** cluster-announce-ip takes any text. This much of it fits into a packet and a line of nodes.conf. */
+const ANNOUNCED_IP = /^[\w.:%-]{0,45}/;
+
+export function busPort(settings: SettingsStore): number {
+  return settings.number('cluster-port') || settings.number(clientPortSetting(settings)) + BUS_PORT_DISTANCE;
+}
+
+/** Why these settings make no cluster node, or null. */
+export function clusterConflict(settings: SettingsStore): string | null {
+  if (settings.text('replicaof') !== '')
+    return 'replicaof directive not allowed in cluster mode: use CLUSTER REPLICATE';
+  if (settings.flag('cluster-ports')) return 'The settings cluster-enabled and cluster-ports exclude each other';
+  const missingPort = missingPortError(settings);
+  if (missingPort !== null) return missingPort;
+  return isPort(busPort(settings)) ? null : 'The port is too high for the default of cluster-port. Set cluster-port.';
+}
+
+/** Returns the warning for a bus that lets strangers in, or null. `addresses` are the IP addresses on which it listens. */
+export function openBusWarning(settings: SettingsStore, addresses: readonly string[]): string | null {
+  if (settings.flag('tls-cluster')) return null;
+  const isLocal = addresses.every((address) => address === '::1' || address.startsWith('127.'));
+  // Whoever has set passwords does not trust the other users of this machine either.
+  const hasPasswords = (['requirepass', 'user', 'aclfile'] as const).some((name) => settings.text(name) !== '');
+  if (isLocal && !hasPasswords) return null;
+  return (
+    `WARNING: The cluster bus (port ${busPort(settings)} of ${addresses.join(', ')}) has no authentication, and passwords do not protect it: ` +
+    'whoever can connect to it can join the cluster and take its slots. Keep that port in a private network, or set tls-cluster yes.'
+  );
+}
+
+/** `openPort`: where the bus listens. It stays when CONFIG SET changes `port`. */
+export function busSettings(settings: SettingsStore, openPort: number): BusSettings {
+  return {
+    nodeTimeoutMs: settings.number('cluster-node-timeout'),
+    replicaValidityFactor: settings.number('cluster-replica-validity-factor'),
+    replicaPingMs: settings.number('repl-ping-replica-period') * 1000,
+    migrationBarrier: settings.number('cluster-migration-barrier'),
+    allowsReplicaMigration: settings.flag('cluster-allow-replica-migration'),
+    requiresFullCoverage: settings.flag('cluster-require-full-coverage'),
+    neverFailsOver: settings.flag('cluster-replica-no-failover'),
+    address: {
+      ip: ANNOUNCED_IP.exec(settings.text('cluster-announce-ip'))![0],
+      port: settings.number('cluster-announce-port') || settings.number('port'),
+      tlsPort: settings.number('cluster-announce-tls-port') || settings.number('tls-port'),
+      busPort: settings.number('cluster-announce-bus-port') || openPort,
+    },
+    hostname: settings.text('cluster-announce-hostname'),
+    humanName: settings.text('cluster-announce-human-nodename'),
+  };
+}
+
+/** As the setting replicaof. */
+export function replicationAddress(settings: SettingsStore, { ip, port, tlsPort }: Address): string {
+  return `${ip || '?'} ${settings.flag('tls-replication') ? tlsPort || port : port || tlsPort}`;
+}
+
+export function isPort(number: number): boolean {
+  return number > 0 && number <= MOST_PORT;
+}
+
+/** The address of CLUSTER MEET, written as sockets report it. Null: it is invalid. */
+export function checkedAddress(address: Address): Address | null {
+  const version = isIP(address.ip);
+  if (version === 0 || address.ip.includes('%')) return null;
+  if (!isPort(address.port || address.tlsPort) || !isPort(address.busPort)) return null;
+  const family = version === 4 ? 'ipv4' : 'ipv6';
+  return { ...address, ip: new SocketAddress({ address: address.ip, family }).address };
+}

@@ -1,0 +1,183 @@
+/** The port of the bus and all its connections. */
+import type { AddressInfo, Socket } from 'node:net';
+import type { SettingsStore } from '../../../config/settings-store.ts';
+import { listenTcp } from '../../../server/net/listener.ts';
+import { PLAIN_TRANSPORT, transportOf } from '../../../server/net/peer-transport.ts';
+import { listenOptions } from '../../raft/node/own-address.ts';
+import type { BusEvent, LinkId } from '../bus/bus-types.ts';
+import { PACKET_TYPES, type Packet } from '../bus/packet.ts';
+import { decodePacket, encodePacket } from '../bus/packet-codec.ts';
+import type { BusFigures, LinkReport } from '../bus-status.ts';
+import { isPort, openBusWarning } from './bus-settings.ts';
+import { PacketSocket, STRANGER_BYTES } from './packet-socket.ts';
+
+/** Strangers must not use up the file descriptors. The oldest goes first, so they cannot keep a node out by waiting. */
+const MOST_STRANGERS = 128;
+/** The core watches only the links that it has dialled. */
+const KEEP_ALIVE_SECONDS = 30;
+/** For `droppedType`, as in Valkey. */
+const ALL_TYPES = -2;
+
+export interface SocketOwner {
+  readonly settings: SettingsStore;
+  /** False: the data is still being loaded. */
+  readonly isRunning: boolean;
+  handle(event: BusEvent): void;
+  peerOf(link: LinkId): string | null;
+  knows(node: string): boolean;
+  log(level: 'verbose' | 'warning', text: string): void;
+}
+
+export class BusSockets {
+  /** Packets of this type are ignored (DEBUG DROP-CLUSTER-PACKET-FILTER). */
+  droppedType = -1;
+  private readonly owner: SocketOwner;
+  private readonly links = new Map<LinkId, PacketSocket>();
+  /** Accepted links on which no known node has sent yet. */
+  private readonly strangers = new Set<LinkId>();
+  private readonly sent = PACKET_TYPES.map(() => 0);
+  private readonly received = PACKET_TYPES.map(() => 0);
+  private transport = PLAIN_TRANSPORT;
+  private lastAccepted = 0;
+  private overflows = 0;
+
+  constructor(owner: SocketOwner) {
+    this.owner = owner;
+  }
+
+  private get isTls(): boolean {
+    return this.owner.settings.flag('tls-cluster');
+  }
+
+  async listen(port: number): Promise<void> {
+    const { owner } = this;
+    this.transport = transportOf(owner.settings);
+    const servers = await listenTcp(
+      { ...listenOptions(owner.settings, port), keepAliveSeconds: KEEP_ALIVE_SECONDS },
+      (socket) => this.accept(socket),
+      (text) => owner.log('warning', text),
+    );
+    const addresses = servers.map((server) => (server.address() as AddressInfo).address);
+    const warning = openBusWarning(owner.settings, addresses);
+    if (warning !== null) owner.log('warning', warning);
+  }
+
+  /** CONFIG SET may have brought new certificates. */
+  renewTransport(): void {
+    try {
+      this.transport = transportOf(this.owner.settings);
+    } catch (error) {
+      this.owner.log('warning', `The cluster bus keeps its old TLS settings: ${(error as Error).message}`);
+    }
+  }
+
+  private accept(socket: Socket): void {
+    const { strangers } = this;
+    socket.on('error', () => {});
+    if (!this.owner.isRunning) return void socket.destroy();
+    const [oldest] = strangers;
+    if (strangers.size >= MOST_STRANGERS) this.drop(oldest, 'too many connections of unknown nodes');
+    const link = --this.lastAccepted;
+    strangers.add(link);
+    this.add(link, this.transport.accept(socket));
+    this.noteUp(link);
+  }
+
+  dial(link: LinkId, ip: string, port: number): void {
+    if (ip === '' || !isPort(port)) return void setImmediate(() => this.owner.handle({ type: 'link-down', link }));
+    const socket = this.transport.connect(ip, port);
+    this.add(link, socket);
+    socket.once('encrypted' in socket ? 'secureConnect' : 'connect', () => this.noteUp(link));
+  }
+
+  private add(link: LinkId, socket: Socket): void {
+    const connection = new PacketSocket(socket, {
+      onPacket: (bytes) => this.receive(link, bytes),
+      onEnd: (reason) => this.drop(link, reason),
+      knows: (node) => this.owner.knows(node),
+    });
+    this.links.set(link, connection);
+  }
+
+  private noteUp(link: LinkId): void {
+    const connection = this.links.get(link);
+    if (connection === undefined) return;
+    const { remoteAddress: remoteIp, localAddress: localIp } = connection.socket;
+    if (remoteIp === undefined || localIp === undefined) return this.drop(link, 'the connection was reset');
+    connection.isUp = true;
+    this.owner.handle({ type: 'link-up', link, remoteIp, localIp });
+  }
+
+  private receive(link: LinkId, bytes: Buffer): void {
+    const packet = decodePacket(bytes, this.isTls);
+    if (packet === null) return;
+    const type = PACKET_TYPES.indexOf(packet.type);
+    this.received[type]++;
+    if (this.droppedType !== type && this.droppedType !== ALL_TYPES)
+      this.owner.handle({ type: 'packet', link, packet });
+    if (this.strangers.has(link)) this.reviewStranger(link);
+  }
+
+  private reviewStranger(link: LinkId): void {
+    if (this.owner.peerOf(link) !== null) this.strangers.delete(link);
+    else if (this.links.get(link)!.socket.writableLength > STRANGER_BYTES) this.drop(link, 'it reads no answers');
+  }
+
+  send(links: readonly LinkId[], packet: Packet): void {
+    const bytes = encodePacket(packet, this.isTls);
+    this.sent[PACKET_TYPES.indexOf(packet.type)] += links.length;
+    for (const link of links) this.links.get(link)?.send(bytes);
+  }
+
+  /** Without an event for the core. */
+  close(link: LinkId): void {
+    this.links.get(link)?.close();
+    this.links.delete(link);
+    this.strangers.delete(link);
+  }
+
+  private drop(link: LinkId, reason: string): void {
+    const { owner } = this;
+    if (!this.links.has(link)) return;
+    owner.log('verbose', `Cluster link ${this.describe(link)} is closed: ${reason}`);
+    this.close(link);
+    owner.handle({ type: 'link-down', link });
+  }
+
+  private describe(link: LinkId): string {
+    return `${directionOf(link)} node ${this.owner.peerOf(link) ?? '(unknown)'}`;
+  }
+
+  /** `direction`: to, from or all. */
+  kill(node: string, direction: string): void {
+    for (const link of [...this.links.keys()]) {
+      const isMeant = this.owner.peerOf(link) === node && (direction === 'all' || direction === directionOf(link));
+      if (isMeant) this.drop(link, 'DEBUG CLUSTERLINK');
+    }
+  }
+
+  closeOverfull(): void {
+    const limit = this.owner.settings.number('cluster-link-sendbuf-limit');
+    if (limit === 0) return;
+    for (const [link, { socket }] of this.links) {
+      if (socket.writableLength <= limit) continue;
+      this.overflows++;
+      this.owner.log('warning', `Freeing cluster link ${this.describe(link)} due to exceeding the send buffer limit`);
+      this.drop(link, 'cluster-link-sendbuf-limit');
+    }
+  }
+
+  figures(): Omit<BusFigures, 'contacts'> {
+    const links: LinkReport[] = [];
+    for (const [link, { isUp, createdMs, socket }] of this.links) {
+      const node = this.owner.peerOf(link);
+      if (isUp && node !== null)
+        links.push({ direction: directionOf(link), node, createdMs, unsentBytes: socket.writableLength });
+    }
+    return { links, sent: this.sent, received: this.received, overflows: this.overflows };
+  }
+}
+
+function directionOf(link: LinkId): LinkReport['direction'] {
+  return link > 0 ? 'to' : 'from';
+}

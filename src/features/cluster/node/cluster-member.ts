@@ -1,0 +1,208 @@
+/**
+ * Cluster mode as the acceptor sees it: starts the cluster thread, passes commands to it, and runs its local outputs.
+ *
+ * Invariant: outputs run one after the other. So the role changes between the right two slot tables, and a reply follows its effects.
+ */
+
+import { dirname, resolve } from 'node:path';
+import { Worker } from 'node:worker_threads';
+import { threadUrl } from '../../../env/thread-url.ts';
+import type { Acceptor } from '../../../server/main/acceptor.ts';
+import { placeOf } from '../../../server/persistence/data-directory.ts';
+import { claimFolder } from '../../../server/persistence/folder-claim.ts';
+import { underAllLatchesSoon } from '../../../server/threads/all-latches.ts';
+import { NodeListCodec } from '../../../storage/keyspace/slot-text.ts';
+import { databaseWithKeys, slotsWithKeys } from '../../../storage/shard/held-slots.ts';
+import { ACCEPTOR } from '../../../storage/shard/shared-memory.ts';
+import { openTopology, type SlotRange, type TopologyTable } from '../../../storage/shard/topology.ts';
+import type { BusReply, BusView, ClusterConfig } from '../bus/bus-types.ts';
+import { rangesOf, subtract } from '../bus/slot-ranges.ts';
+import type { BusOrder } from '../bus-orders.ts';
+import { busTopology } from '../bus-topology.ts';
+import { SlotMigrations } from '../slot-migration/slot-migrations.ts';
+import { clusterConflict, replicationAddress } from './bus-settings.ts';
+import { ClusterEffects } from './cluster-effects.ts';
+import type {
+  AcceptorTask,
+  ClusterThreadData,
+  FromClusterThread,
+  NumberedCommand,
+  ToClusterThread,
+} from './cluster-thread-messages.ts';
+import { readNodesFile } from './nodes-file.ts';
+import { commandOf, dependsOnKeys, slotsAtRisk } from './order-keys.ts';
+
+const SLOT_MOVES = { error: 'ERR The slot is being moved by CLUSTER MIGRATESLOTS' };
+
+export class ClusterMember {
+  /** As the workers see it. `open` sets it. */
+  view!: BusView;
+  readonly effects: ClusterEffects;
+  readonly migrations: SlotMigrations;
+  private readonly acceptor: Acceptor;
+  private readonly topology: TopologyTable;
+  private readonly thread: Worker;
+  private readonly views = new NodeListCodec<BusView>();
+  private readonly opened = Promise.withResolvers<BusView>();
+  private readonly started = Promise.withResolvers<void>();
+  private readonly waiting = new Map<number, (reply: BusReply) => void>();
+  private outputs = Promise.resolve();
+  private requests = 0;
+
+  /** Ends the server if it cannot be a node. */
+  constructor(acceptor: Acceptor) {
+    const { settings, startup, memory, supervisor } = acceptor;
+    this.acceptor = acceptor;
+    this.effects = new ClusterEffects(acceptor);
+    this.migrations = new SlotMigrations(acceptor);
+    this.topology = openTopology(memory.topology);
+    const conflict = clusterConflict(settings);
+    if (conflict !== null) startup.fatal(conflict);
+    const path = resolve(placeOf(settings).parent, settings.path('cluster-config-file'));
+    const workerData: ClusterThreadData = { memory, path, config: this.claimAndRead(path) };
+    this.thread = new Worker(threadUrl('cluster'), { name: 'skein-cluster', trackUnmanagedFds: false, workerData });
+    supervisor.watch(this.thread, 'the cluster thread', () => false);
+    this.thread.on('message', (message: FromClusterThread) => this.onMessage(message));
+  }
+
+  private claimAndRead(path: string): ClusterConfig | null {
+    const { settings, startup, host } = this.acceptor;
+    let problem = 'it is already used by a different node. Choose another cluster-config-file.';
+    try {
+      if (claimFolder({ ...placeOf(settings), parent: dirname(path), folder: path }, host) === null)
+        return readNodesFile(path, settings.flag('tls-cluster'));
+    } catch (error) {
+      problem = (error as Error).message;
+    }
+    return startup.fatal(`The cluster config file ${path} cannot be used: ${problem}`);
+  }
+
+  /** Before the data is loaded. A replica must know its role by then, to continue in its master's stream. */
+  async open(): Promise<void> {
+    const { settings } = this.acceptor;
+    this.publish({ ...(await this.opened.promise), isUp: false });
+    const { nodes } = this.view;
+    const master = nodes.find(({ id }) => id === nodes[0].master);
+    if (master === undefined) return;
+    const address = replicationAddress(settings, master);
+    settings.change(() => new Map([['replicaof', address]]));
+  }
+
+  /** The data is loaded: the node joins the bus. */
+  async start(): Promise<void> {
+    const { access, startup } = this.acceptor;
+    const copies = await this.migrations.sweep();
+    let db = -1;
+    let slots: SlotRange[] = [];
+    await underAllLatchesSoon(access, () => {
+      db = databaseWithKeys(access);
+      slots = subtract(rangesOf(slotsWithKeys(access)), copies);
+    });
+    if (db > 0)
+      startup.fatal(`You can't have keys in a DB different than DB 0 when in Cluster mode: DB ${db} has some`);
+    await this.send([{ name: 'adopt-slots', slots }]);
+    this.started.resolve();
+  }
+
+  /** Shows the cluster thread that the acceptor's event loop runs (local-watch.ts). */
+  beat(): void {
+    const { heartbeats } = this.acceptor.access;
+    heartbeats.beat(ACCEPTOR, 0);
+    // only the number of beats counts: with the time of a rare beat, workers would not spin for the acceptor's latches
+    heartbeats.rest(ACCEPTOR);
+  }
+
+  // ---- commands
+
+  /** Resolves when the change is on disk and the workers see it. */
+  async command(order: BusOrder): Promise<BusReply> {
+    return (await this.run([order]))[0];
+  }
+
+  /** The commands of a client, several after EXEC. Returns their replies: RESP in latin1. */
+  async answer(orders: readonly BusOrder[]): Promise<string[]> {
+    const isRefused = orders.map((order) => 'slot' in order && this.migrations.isMoving(order.slot));
+    const replies = (await this.run(orders.filter((_, i) => !isRefused[i]))).values();
+    return isRefused.map((refused) => respOf(refused ? SLOT_MOVES : replies.next().value!));
+  }
+
+  /** Resolves when CLUSTER NODES shows the addresses that CONFIG SET has stored. */
+  async followSettings(): Promise<void> {
+    // the start reads the settings anyway
+    if (this.requests > 0) await this.command({ name: 'saveconfig' });
+  }
+
+  private async run(orders: readonly BusOrder[]): Promise<BusReply[]> {
+    const { access } = this.acceptor;
+    await this.started.promise;
+    if (orders.some(dependsOnKeys)) await this.effects.keysDropped;
+    const held = orders.flatMap((order) => slotsAtRisk(order, this.view));
+    if (held.length > 0) access.slotTable!.holdWrites(held);
+    try {
+      const commands: NumberedCommand['command'][] = [];
+      for (const order of orders) commands.push(await commandOf(order, access));
+      return await this.send(commands);
+    } finally {
+      if (held.length > 0) access.slotTable!.releaseWrites(held);
+    }
+  }
+
+  private send(list: readonly NumberedCommand['command'][]): Promise<BusReply[]> {
+    const commands = list.map((command) => ({ request: ++this.requests, command }));
+    this.post({ type: 'commands', commands });
+    return Promise.all(commands.map(({ request }) => new Promise<BusReply>((done) => this.waiting.set(request, done))));
+  }
+
+  private post(message: ToClusterThread): void {
+    this.thread.postMessage(message);
+  }
+
+  // ---- outputs
+
+  private onMessage(message: FromClusterThread): void {
+    const { log, startup, host } = this.acceptor;
+    if (message.type === 'log') log.line(message.level, message.text);
+    else if (message.type === 'fatal') startup.fatalPort(message.text);
+    else if (message.type === 'open') this.opened.resolve(message.view);
+    else host.watch((this.outputs = this.outputs.then(() => this.carryOut(message))));
+  }
+
+  private async carryOut(output: AcceptorTask): Promise<void> {
+    const { effects } = this;
+    switch (output.type) {
+      case 'view':
+        this.publish(this.views.decode(output.view));
+        if (output.held.length > 0) this.acceptor.access.slotTable!.releaseCommands(output.held);
+        return;
+      case 'follow':
+        return effects.follow(output.address);
+      case 'promote':
+        return effects.promote(output.dropsData);
+      case 'drop-keys':
+        return effects.dropKeys(output.slots);
+      case 'pause':
+        // a slow command can delay the pause, and later views must not wait for that
+        return this.acceptor.host.watch(
+          effects.pauseWrites().then((offset) => this.post({ type: 'paused', pause: output.pause, offset })),
+        );
+      case 'resume':
+        return effects.resumeWrites();
+      case 'reply':
+        this.waiting.get(output.request)!(output.reply);
+        this.waiting.delete(output.request);
+    }
+  }
+
+  private publish(view: BusView): void {
+    this.view = view;
+    this.migrations.checkView();
+    // first, because a client that has read `cluster_state:ok` must be served
+    this.acceptor.access.slotTable!.publish(view);
+    if (!this.topology.write(busTopology(view))) throw new Error('the topology table is full');
+  }
+}
+
+function respOf(reply: BusReply): string {
+  if ('error' in reply) return `-${reply.error.replace(/[\r\n]/g, ' ')}\r\n`;
+  return 'status' in reply ? `+${reply.status}\r\n` : `:${reply.integer}\r\n`;
+}

@@ -1,0 +1,37 @@
+/** Between the acceptor and the cluster thread. */
+
+import type { ProcessMemory } from '../../../server/main/process-memory.ts';
+import type { PackedNodes } from '../../../storage/keyspace/slot-text.ts';
+import type { SlotRange } from '../../../storage/shard/topology.ts';
+import type { BusCommand, BusOutput, BusView, ClusterConfig, LocalOutput } from '../bus/bus-types.ts';
+import type { LinkOrder } from '../bus-orders.ts';
+
+export interface ClusterThreadData {
+  readonly memory: ProcessMemory;
+  /** Of nodes.conf. */
+  readonly path: string;
+  /** Null: the node is new. */
+  readonly config: ClusterConfig | null;
+}
+
+export interface NumberedCommand {
+  readonly request: number;
+  readonly command: BusCommand | LinkOrder;
+}
+
+export type ToClusterThread =
+  /** No packet comes between them. The first ones start the bus. */
+  { type: 'commands'; commands: NumberedCommand[] } | { type: 'paused'; pause: number; offset: number };
+
+/** Commands wait in the slots `held` until the acceptor has published the view and released them. */
+export type AcceptorTask =
+  | Exclude<LocalOutput, { type: 'view' }>
+  | { type: 'view'; view: PackedNodes; held: SlotRange[] };
+
+export type FromClusterThread =
+  | AcceptorTask
+  | Extract<BusOutput, { type: 'log' }>
+  /** The thread has its port. */
+  | { type: 'open'; view: BusView }
+  /** The node cannot go on, and it is no bug. */
+  | { type: 'fatal'; text: string };

@@ -1,0 +1,217 @@
+/** The cluster thread: gives the core of the bus (src/features/cluster/bus) its sockets, file and time. The acceptor runs the local outputs. */
+import type { MessagePort } from 'node:worker_threads';
+import { SettingsStore } from '../../../config/settings-store.ts';
+import { systemClock } from '../../../env/clock.ts';
+import { quickRandom32 } from '../../../env/random.ts';
+import { packNodes } from '../../../storage/keyspace/slot-text.ts';
+import type { SlotRange } from '../../../storage/shard/topology.ts';
+import { createBus, step, tickDelayMs } from '../bus/bus-core.ts';
+import type { BusEvent, BusOutput, BusReply, BusView, ClusterConfig, LinkId } from '../bus/bus-types.ts';
+import { peerOfLink, viewOf } from '../bus/bus-view.ts';
+import type { Publication } from '../bus/packet.ts';
+import { subtract, union } from '../bus/slot-ranges.ts';
+import { BusMessages } from '../bus-messages.ts';
+import type { LinkOrder } from '../bus-orders.ts';
+import { type BusFigures, BusStatus } from '../bus-status.ts';
+import { busPort, busSettings, checkedAddress } from './bus-settings.ts';
+import { BusSockets, type SocketOwner } from './bus-sockets.ts';
+import type {
+  ClusterThreadData,
+  FromClusterThread,
+  NumberedCommand,
+  ToClusterThread,
+} from './cluster-thread-messages.ts';
+import { LocalWatch } from './local-watch.ts';
+import { writeNodesFile } from './nodes-file.ts';
+
+export class ClusterThread implements SocketOwner {
+  readonly settings: SettingsStore;
+  isRunning = false;
+  private readonly acceptor: MessagePort;
+  private readonly path: string;
+  private readonly port: number;
+  private readonly state: ReturnType<typeof createBus>;
+  private readonly sockets = new BusSockets(this);
+  private readonly watch: LocalWatch;
+  private readonly status: BusStatus;
+  private readonly messages: BusMessages;
+  /** See `BusStatus.expectsLinkKill`. */
+  private readonly heldPublications: Publication[] = [];
+  /** By the last view. */
+  private served: SlotRange[] = [];
+  private timer: NodeJS.Timeout | undefined;
+  private tickAtMs = Number.POSITIVE_INFINITY;
+
+  constructor({ memory, path, config }: ClusterThreadData, acceptor: MessagePort) {
+    const settings = (this.settings = new SettingsStore(memory.settings));
+    this.acceptor = acceptor;
+    this.path = path;
+    this.port = busPort(settings);
+    this.state = createBus(
+      config,
+      busSettings(settings, this.port),
+      () => quickRandom32() / 2 ** 32,
+      systemClock.monotonicMs(),
+    );
+    this.watch = new LocalWatch(memory, settings, (text) => this.log('warning', text));
+    this.status = new BusStatus(memory.bus!);
+    this.messages = new BusMessages(memory.pubsub, memory.shared, this.watch.access.slotTable!.ringWorker);
+  }
+
+  open(): void {
+    this.acceptor.on('message', (message: ToClusterThread) => {
+      if (message.type === 'paused') return this.handle(message);
+      if (!this.isRunning) this.start();
+      this.settings.refresh();
+      for (const command of message.commands) this.runCommand(command);
+    });
+    this.sockets.listen(this.port).then(
+      () => this.post({ type: 'open', view: viewOf(this.state) }),
+      ({ message }: Error) =>
+        this.post({ type: 'fatal', text: `Failed listening on port ${this.port} (cluster-port): ${message}` }),
+    );
+  }
+
+  private start(): void {
+    const { nodes } = viewOf(this.state);
+    this.isRunning = true;
+    this.watch.noteMaster(nodes[0].master, nodes);
+    this.settings.onChange(() => {
+      this.sockets.renewTransport();
+      this.handle({ type: 'settings', settings: busSettings(this.settings, this.port) });
+    });
+    this.messages.listen(
+      (publication) => this.publish(publication),
+      () => this.log('warning', 'Clients publish faster than the cluster bus sends: other nodes have missed messages'),
+    );
+    this.tick();
+  }
+
+  // ---- events
+
+  handle(event: BusEvent): void {
+    for (const output of step(this.state, event, systemClock.wallMs(), systemClock.monotonicMs()))
+      this.carryOut(output);
+    this.scheduleTick();
+  }
+
+  private scheduleTick(): void {
+    const delayMs = tickDelayMs(this.state);
+    const atMs = systemClock.steadyMs() + delayMs;
+    if (atMs >= this.tickAtMs) return;
+    this.tickAtMs = atMs;
+    clearTimeout(this.timer);
+    // packets that wait come first: after a stall of this thread they show that the others are alive
+    this.timer = setTimeout(() => setImmediate(() => this.tick()), delayMs);
+  }
+
+  private tick(): void {
+    this.tickAtMs = Number.POSITIVE_INFINITY;
+    this.settings.refresh();
+    this.sockets.closeOverfull();
+    this.handle({ type: 'tick', facts: this.watch.facts(systemClock.steadyMs()) });
+    // after the packets of this tick have left
+    process.nextTick(() => this.publishFigures());
+  }
+
+  private publish(publication: Publication): void {
+    if (this.status.expectsLinkKill) this.heldPublications.push(publication);
+    else this.handle({ type: 'publish', publication });
+  }
+
+  private runCommand({ request, command }: NumberedCommand): void {
+    if (command.name === 'kill-link' || command.name === 'drop-packets')
+      return this.post({ type: 'reply', request, reply: this.disturbLinks(command) });
+    if (command.name !== 'meet') return this.handle({ type: 'command', request, command });
+    const address = checkedAddress(command.address);
+    if (address !== null) return this.handle({ type: 'command', request, command: { name: 'meet', address } });
+    const { ip, port, tlsPort } = command.address;
+    const error = `ERR Invalid node address specified: ${ip}:${port || tlsPort}`;
+    this.post({ type: 'reply', request, reply: { error } });
+  }
+
+  private disturbLinks(order: LinkOrder): BusReply {
+    if (order.name === 'drop-packets') {
+      this.sockets.droppedType = order.type;
+      return { status: 'OK' };
+    }
+    this.sockets.kill(order.node, order.direction);
+    this.status.countLinkKill(-1);
+    for (const publication of this.heldPublications.splice(0)) this.publish(publication);
+    this.publishFigures();
+    return this.knows(order.node) ? { status: 'OK' } : { error: `ERR Unknown node ${order.node}` };
+  }
+
+  // ---- outputs
+
+  private carryOut(output: BusOutput): void {
+    switch (output.type) {
+      case 'dial':
+        return this.sockets.dial(output.link, output.ip, output.port);
+      case 'close':
+        return this.sockets.close(output.link);
+      case 'send':
+        return this.sockets.send(output.links, output.packet);
+      case 'save':
+        return this.save(output.config);
+      case 'deliver':
+        if (!this.messages.deliver(output.publication))
+          this.log('warning', 'A message from another node is too long for the subscribers of this one');
+        return;
+      case 'log':
+        return this.log(output.level, output.text);
+      case 'view':
+        this.publishFigures();
+        return this.post({ type: 'view', view: packNodes(output.view), held: this.holdChangedSlots(output.view) });
+      case 'follow':
+      case 'promote':
+        this.watch.noteMaster(output.type === 'follow' ? output.node : null, viewOf(this.state).nodes);
+    }
+    this.post(output);
+  }
+
+  /**
+   * The acceptor may publish the view much later, and other nodes act on it at once. By the old view a lost slot would take writes that
+   * are then deleted, and a gained slot would send clients back to the node that has sent them here.
+   */
+  private holdChangedSlots({ isUp, nodes }: BusView): SlotRange[] {
+    const served = isUp ? nodes[0].slots : [];
+    const changed = union(subtract(served, this.served), subtract(this.served, served));
+    this.served = served;
+    if (changed.length > 0) this.watch.access.slotTable!.holdCommands(changed);
+    return changed;
+  }
+
+  /** A node that cannot store its votes and epochs must not take part. */
+  private save(config: ClusterConfig): void {
+    writeNodesFile(this.path, config, this.settings.flag('tls-cluster')).then(
+      () => this.handle({ type: 'saved' }),
+      ({ message }: Error) => this.post({ type: 'fatal', text: `Fatal: can't update cluster config file: ${message}` }),
+    );
+  }
+
+  private publishFigures(): void {
+    const contacts: BusFigures['contacts'] = {};
+    for (const { id, pingSent, pongReceived, isConnected, offset } of viewOf(this.state).nodes)
+      contacts[id] = { pingSent, pongReceived, isConnected, offset };
+    this.status.publish({ contacts, ...this.sockets.figures() });
+  }
+
+  peerOf(link: LinkId): string | null {
+    return peerOfLink(this.state, link);
+  }
+
+  knows(node: string): boolean {
+    return this.state.find(node) !== undefined;
+  }
+
+  log(level: 'verbose' | 'notice' | 'warning', text: string): void {
+    // each failed dial would wake the acceptor
+    if (level === 'verbose' && !['debug', 'verbose'].includes(this.settings.text('loglevel'))) return;
+    this.post({ type: 'log', level, text });
+  }
+
+  private post(message: FromClusterThread): void {
+    this.acceptor.postMessage(message);
+  }
+}

@@ -1,0 +1,57 @@
+/** On worker 0: deletes data that the node no longer has a right to. Journal, replicas and watching clients see it as commands. */
+
+import { DONE } from '../../../engine/dispatch/executor.ts';
+import { pause } from '../../../env/pauses.ts';
+import { Args } from '../../../resp/args.ts';
+import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
+import { PROCESS_BITS, STATE } from '../../../storage/shard/shared-memory.ts';
+import type { SlotRange } from '../../../storage/shard/topology.ts';
+import { deleteMarkers, deleteSlotKeys } from '../../migrate/slot-deletion.ts';
+import { hasSlot, slotsIn } from '../bus/slot-ranges.ts';
+import { writeMarkers } from '../slot-migration/import-work.ts';
+
+const HOLDING_BITS = STATE.loading | STATE.shuttingDown | STATE.snapshotFull;
+const RETRY_MS = 1;
+
+export async function dropSlots(worker: WorkerThread, slots: SlotRange[] | 'all'): Promise<void> {
+  if (slots === 'all') await flush(worker);
+  else await dropKeys(worker, slots);
+  worker.control.send({ kind: 'slots-dropped' });
+}
+
+async function dropKeys(worker: WorkerThread, slots: SlotRange[]): Promise<void> {
+  const { access, shardSteps } = worker;
+  const isForeign = (slot: number) => !hasSlot(access.slotTable!.layout()!.nodes[0].slots as SlotRange[], slot);
+  const filled: number[] = [];
+  for (const slot of slotsIn(slots))
+    if ((await shardSteps.read(access.shardOfSlot[slot], (ks) => ks.slots!.count(0, slot))) > 0) filled.push(slot);
+  // with markers, a restarted node or a promoted replica finishes the work. A full node deletes without them
+  await writeMarkers(worker, filled, STATE.snapshotFull);
+  await deleteSlotKeys(worker, filled, isForeign);
+  await deleteMarkers(
+    worker,
+    filled.filter((slot) => !isForeign(slot)),
+  );
+}
+
+async function flush(worker: WorkerThread): Promise<void> {
+  for (const args of [Args.of('FLUSHALL'), Args.of('FUNCTION', 'FLUSH')])
+    while (!tryCommand(worker, args)) await pause(RETRY_MS);
+  worker.durability.drainAll();
+  worker.dispatcher.publish();
+}
+
+function tryCommand(worker: WorkerThread, args: Args): boolean {
+  const { executor, access, reply } = worker;
+  const command = executor.commands.lookupOwn(args)!;
+  executor.gateBits = access.stateBits() & PROCESS_BITS;
+  if ((executor.gateBits & HOLDING_BITS) !== 0) return false;
+  worker.readClock();
+  const mark = reply.mark();
+  executor.ctx.session = null;
+  executor.router.route(command, args, 0);
+  const outcome = executor.execute(command, args, reply, 0, true);
+  reply.rewind(mark);
+  executor.batch.clear();
+  return outcome === DONE;
+}

@@ -1,0 +1,100 @@
+/** What the cluster thread sees of the rest of its process. It reads shared memory and takes no latch. */
+import { StallWatch } from '../../../../native-free-shm/stall-watch.ts';
+import type { SettingsStore } from '../../../config/settings-store.ts';
+import { systemClock } from '../../../env/clock.ts';
+import type { ProcessMemory } from '../../../server/main/process-memory.ts';
+import { LINK } from '../../../storage/backlog/replication-memory.ts';
+import { StreamLog } from '../../../storage/backlog/stream-log.ts';
+import { ShardAccess } from '../../../storage/shard/shard-access.ts';
+import { ACCEPTOR, FIRST_WORKER, LOADING_BITS, STATE } from '../../../storage/shard/shared-memory.ts';
+import type { LocalFacts, NodeRecord } from '../bus/bus-types.ts';
+import { replicationAddress } from './bus-settings.ts';
+
+/** A resting worker beats once a second, and may wait for a core. */
+const SHORTEST_STALL_MS = 2000;
+/** The acceptor sometimes waits for the disk, and open connections are served meanwhile. So it gets more time. */
+const SHORTEST_ACCEPTOR_STALL_MS = 5000;
+const NO_DATA = { offset: 0, masterSilenceMs: Number.POSITIVE_INFINITY };
+
+export class LocalWatch {
+  /** Only for reading, so it needs no thread number of its own. */
+  readonly access: ShardAccess;
+  private readonly settings: SettingsStore;
+  private readonly stream: StreamLog;
+  private readonly stalls: StallWatch;
+  private readonly acceptorStalls: StallWatch;
+  private readonly warn: (text: string) => void;
+  private isStuck = false;
+  /** The group of its master when it began to follow; that master may have joined another one since. Null: this node is a master. */
+  private group: string | null = null;
+  /** The replica has moved to a master of other slots, and still has the data of `history`. So it must not replace that master. */
+  private move: { address: string; history: string } | null = null;
+
+  constructor(memory: ProcessMemory, settings: SettingsStore, warn: (text: string) => void) {
+    const { latches, heartbeats, owners } = (this.access = new ShardAccess(memory.shared, ACCEPTOR, ACCEPTOR));
+    this.settings = settings;
+    this.stream = new StreamLog(memory.replication, () => {});
+    this.stalls = new StallWatch(latches, heartbeats, (thread) => owners.isRunning(thread - FIRST_WORKER));
+    this.acceptorStalls = new StallWatch([], heartbeats, (thread) => thread === ACCEPTOR);
+    this.warn = warn;
+  }
+
+  /** The core has chosen a master, or none. */
+  noteMaster(master: string | null, nodes: readonly NodeRecord[]): void {
+    const next = nodes.find(({ id }) => id === master);
+    const moves = next !== undefined && (this.move !== null || (this.group ?? next.groupId) !== next.groupId);
+    this.move = moves ? { address: replicationAddress(this.settings, next), history: this.stream.id } : null;
+    this.group = next?.groupId ?? null;
+  }
+
+  facts(steadyMs: number): LocalFacts {
+    const bits = this.access.stateBits();
+    const isLoading = (bits & LOADING_BITS) !== 0;
+    this.checkThreads(steadyMs, isLoading);
+    // the final snapshot may take minutes, and a replica can serve meanwhile
+    const isStuck = this.isStuck || (bits & STATE.shuttingDown) !== 0;
+    const hasApplyError = this.stream.isStopped;
+    if (this.group === null) return { isStuck, hasApplyError, offset: this.stream.headNow(), masterSilenceMs: 0 };
+    // With offset 0, a stopped replica does not delay the election of the others.
+    const hasData = !isLoading && this.hasDataOfMaster() && !hasApplyError;
+    return { isStuck, hasApplyError, ...(hasData ? this.replicaFacts() : NO_DATA) };
+  }
+
+  private checkThreads(steadyMs: number, isLoading: boolean): void {
+    this.stalls.check(steadyMs);
+    this.acceptorStalls.check(steadyMs);
+    const stall = this.describeStall(isLoading);
+    if (stall !== null && !this.isStuck) this.warn(`${stall}. This node is silent on the cluster bus meanwhile.`);
+    this.isStuck = stall !== null;
+  }
+
+  /** Null: no thread is stuck. */
+  private describeStall(isLoading: boolean): string | null {
+    const timeoutMs = this.settings.number('cluster-node-timeout');
+    const limitMs = Math.max(timeoutMs / 2, SHORTEST_STALL_MS);
+    if (!isLoading && this.stalls.stalledFor(limitMs) !== 0)
+      return `A thread has kept clients waiting for ${limitMs} ms`;
+    const acceptorMs = Math.max(timeoutMs, SHORTEST_ACCEPTOR_STALL_MS);
+    return this.acceptorStalls.stalledFor(acceptorMs) === 0
+      ? null
+      : `The main thread has stood still for ${acceptorMs} ms`;
+  }
+
+  private hasDataOfMaster(): boolean {
+    const { move, stream, settings } = this;
+    const isFollowing = move !== null && settings.text('replicaof') === move.address;
+    if (isFollowing && (stream.link.state === LINK.connected || stream.id !== move.history)) this.move = null;
+    return stream.follows && this.move === null && !stream.link.isDataDropped;
+  }
+
+  private replicaFacts(): Pick<LocalFacts, 'offset' | 'masterSilenceMs'> {
+    const { link } = this.stream;
+    const { state } = link;
+    const { inputMs, downMs } = link.figures();
+    const heardMs = state === LINK.connected ? inputMs : downMs;
+    return {
+      offset: this.stream.headNow(),
+      masterSilenceMs: heardMs === 0 ? Number.POSITIVE_INFINITY : systemClock.monotonicMs() - heardMs,
+    };
+  }
+}

@@ -1,0 +1,33 @@
+/** Some commands of the bus are allowed only while the node, or one of its slots, has no keys. */
+
+import { underAllLatchesSoon } from '../../../server/threads/all-latches.ts';
+import type { ShardAccess } from '../../../storage/shard/shard-access.ts';
+import type { SlotRange } from '../../../storage/shard/topology.ts';
+import type { BusView } from '../bus/bus-types.ts';
+import { hasSlot } from '../bus/slot-ranges.ts';
+import type { BusOrder } from '../bus-orders.ts';
+import type { NumberedCommand } from './cluster-thread-messages.ts';
+
+/** The slots that the order takes from this node. A key that is written there before its end would be lost, so their writes wait. */
+export function slotsAtRisk(order: BusOrder, { nodes: [myself] }: BusView): SlotRange[] {
+  if (order.name === 'flushslots' || order.name === 'reset') return myself.slots;
+  const givesAway = order.name === 'setslot-node' && order.node !== myself.id && hasSlot(myself.slots, order.slot);
+  return givesAway ? [[order.slot, order.slot]] : [];
+}
+
+/** These orders count keys or let a slot come back. So the keys of lost slots must be gone first. */
+export function dependsOnKeys({ name }: BusOrder): boolean {
+  return ['addslots', 'setslot-importing', 'setslot-node', 'flushslots', 'replicate', 'reset'].includes(name);
+}
+
+export async function commandOf(order: BusOrder, access: ShardAccess): Promise<NumberedCommand['command']> {
+  const { spaces, shardOfSlot } = access;
+  let hasKeys = false;
+  if (order.name === 'setslot-node') {
+    const { slot } = order;
+    await underAllLatchesSoon(access, () => (hasKeys = spaces[shardOfSlot[slot]].slots!.count(0, slot) > 0));
+  } else if (order.name === 'flushslots' || order.name === 'replicate' || order.name === 'reset') {
+    await underAllLatchesSoon(access, () => (hasKeys = spaces.some((ks) => ks.count(0) > 0)));
+  } else return order;
+  return { ...order, hasKeys };
+}

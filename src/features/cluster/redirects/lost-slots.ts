@@ -1,0 +1,57 @@
+/** Ends the waiting of blocked clients, and subscriptions to shard channels, when this node no longer serves their slot. */
+import type { ServerContext } from '../../../engine/api/session.ts';
+import type { BlockedCommand } from '../../../engine/api/waiting.ts';
+import type { BlockedClients } from '../../../engine/dispatch/blocked-clients.ts';
+import { slotOf } from '../../../storage/keyspace/slot.ts';
+import { redirection, SLOT_ERROR } from './slot-errors.ts';
+import type { SlotGate } from './slot-gate.ts';
+import type { SlotOwners } from './slot-view.ts';
+
+export class LostSlots {
+  private readonly gate: SlotGate;
+  private readonly blocked: BlockedClients;
+  private readonly server: ServerContext;
+  private checked: SlotOwners | null = null;
+
+  constructor(gate: SlotGate, { blocked, server }: { blocked: BlockedClients; server: ServerContext }) {
+    this.gate = gate;
+    this.blocked = blocked;
+    this.server = server;
+  }
+
+  /** Called between commands, when the doorbell has rung. */
+  check(): void {
+    this.gate.view.sync();
+    const { owners } = this.gate.view;
+    const isNew = owners !== this.checked;
+    this.checked = owners;
+    // with cluster-allow-reads-when-down, XREAD can block while no write can come
+    if (isNew || !owners.layout.isUp) this.blocked.endRefused(this.refuse);
+    if (isNew) this.unsubscribe();
+  }
+
+  private readonly refuse = ({ session, command, args }: BlockedCommand): string | null => {
+    const { keys, view } = this.gate;
+    const { owners } = view;
+    if (!owners.layout.isUp) return SLOT_ERROR.down;
+    keys.locate(session, command, args);
+    const { slot } = keys;
+    const readsHere = session.readsReplica && !command.isWrite && owners.isReplicated(slot);
+    if (readsHere || owners.isMine(slot) || owners.imports.has(slot)) return null;
+    const owner = owners.ownerOf(slot);
+    return owner === null ? SLOT_ERROR.notServed : redirection('MOVED', slot, owner, session);
+  };
+
+  private unsubscribe(): void {
+    const { pushes, clients } = this.server;
+    const { owners } = this.gate.view;
+    const isLost = (name: string): boolean => {
+      const slot = slotOf(Buffer.from(name, 'latin1'), 0, name.length);
+      return !owners.isMine(slot) && !owners.isReplicated(slot) && !owners.imports.has(slot);
+    };
+    pushes.endShardChannels(isLost, ({ record, subscriptions }) => {
+      const [channels, patterns, shardChannels] = subscriptions!.byTopic;
+      clients.subscribed(record, channels.size, patterns.size, shardChannels.size);
+    });
+  }
+}

@@ -1,0 +1,103 @@
+/** The keys of a request: those of a command, or of all commands of an EXEC, and the key in which CLIENT ONCE stores the reply. */
+import type { Command } from '../../../engine/api/command.ts';
+import type { Session } from '../../../engine/api/session.ts';
+import type { Executor } from '../../../engine/dispatch/executor.ts';
+import { Args } from '../../../resp/args.ts';
+import { sessionKey } from '../../../storage/keyspace/own-keys.ts';
+import { slotOf } from '../../../storage/keyspace/slot.ts';
+
+export const NO_SLOT = -1;
+const NO_BYTES = Buffer.alloc(0);
+
+type Visitor = (buf: Buffer, start: number, end: number, command: Command) => void;
+
+export interface Presence {
+  hasPresent: boolean;
+  hasMissing: boolean;
+  /** MIGRATE has locked one of the keys. */
+  hasLocked: boolean;
+  /** The request names different keys. */
+  hasSeveral: boolean;
+}
+
+/** Shard channels have slots, but no entries. */
+export function namesChannels(command: Command): boolean {
+  return command.spec.group === 'pubsub';
+}
+
+export class RequestKeys {
+  /** After `locate`: the slot of the first key, or NO_SLOT. */
+  slot = NO_SLOT;
+  /** After `locate`: another key is in another slot. */
+  crossesSlots = false;
+  private readonly executor: Executor;
+  private readonly queued = new Args();
+
+  constructor(executor: Executor) {
+    this.executor = executor;
+  }
+
+  locate(session: Session, command: Command, args: Args): void {
+    this.slot = NO_SLOT;
+    this.crossesSlots = false;
+    this.visitRequest(session, command, args, this.noteSlot);
+  }
+
+  private readonly noteSlot: Visitor = (buf, start, end) => {
+    const slot = slotOf(buf, start, end);
+    if (this.slot === NO_SLOT) this.slot = slot;
+    else if (slot !== this.slot) this.crossesSlots = true;
+  };
+
+  /** After `locate`. */
+  get shard(): number {
+    return this.executor.ctx.shardOfSlot[this.slot];
+  }
+
+  /** After `locate`, under the latch of `shard`. It changes nothing: an expired key counts as missing, and stays. */
+  presence(session: Session, request: Command, args: Args, nowMs: number): Presence {
+    const ks = this.executor.ctx.spaces[this.shard];
+    const presence = { hasPresent: false, hasMissing: false, hasLocked: false, hasSeveral: false };
+    let first: Buffer | undefined;
+    this.visitRequest(session, request, args, (buf, start, end, command) => {
+      if (namesChannels(command)) return;
+      first ??= buf.subarray(start, end);
+      presence.hasSeveral ||= first.compare(buf, start, end) !== 0;
+      presence.hasLocked ||= this.executor.locks.isLocked(buf, start, end);
+      const entry = ks.find(0, ks.hasher.hash(buf, start, end), buf, start, end);
+      if (entry !== 0 && (ks.deadlineOf(entry) < 0 || ks.deadlineOf(entry) > nowMs)) presence.hasPresent = true;
+      else presence.hasMissing = true;
+    });
+    return presence;
+  }
+
+  private visitRequest(session: Session, command: Command, args: Args, visit: Visitor): void {
+    const { multi } = session;
+    if (command.runsTransaction && multi !== null) {
+      let at = 0;
+      for (const one of multi.commands) {
+        at = multi.load(at, this.queued);
+        this.visitCommand(one, this.queued, visit);
+      }
+      this.queued.buf = NO_BYTES;
+    } else this.visitCommand(command, args, visit);
+    if (!storesReply(session, command)) return;
+    const key = sessionKey(session.onceName, session.user.name);
+    visit(key, 0, key.length, command);
+  }
+
+  private visitCommand(command: Command, args: Args, visit: Visitor): void {
+    const { router } = this.executor;
+    const keys = command.spec.keys.length === 0 ? 0 : router.keysOf(command, args);
+    for (let i = 0; i < keys; i++) {
+      const arg = router.keyArgs[i];
+      visit(args.buf, args.starts[arg], args.ends[arg], command);
+    }
+  }
+}
+
+/** Is this the request that CLIENT ONCE has announced, and not a part of it? */
+export function storesReply({ onceNumber, isExecuting, multi }: Session, command: Command): boolean {
+  if (onceNumber <= 0 || isExecuting) return false;
+  return multi === null ? command.isWrite || command.isScript : command.runsTransaction;
+}

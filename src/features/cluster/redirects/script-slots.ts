@@ -1,0 +1,48 @@
+/** The slot gate for the commands of a script. They get no redirection, because a client must not repeat a script that has partly run. */
+import type { Command } from '../../../engine/api/command.ts';
+import type { Session } from '../../../engine/api/session.ts';
+import type { Args } from '../../../resp/args.ts';
+import { NO_SLOT } from './request-keys.ts';
+import { SLOT_ERROR } from './slot-errors.ts';
+import { OPEN, REFUSED, RUNS, type SlotGate } from './slot-gate.ts';
+
+const NOT_LOCAL = 'ERR Script attempted to access a non local key in a cluster node';
+const OTHER_SLOT = 'ERR Script attempted to access keys that do not hash to the same slot';
+const WHILE_DOWN = new Map<string, string>([
+  [SLOT_ERROR.down, 'ERR Script attempted to execute a command while the cluster is down'],
+  [SLOT_ERROR.onlyReads, 'ERR Script attempted to execute a write command while the cluster is down and readonly'],
+]);
+
+export class ScriptSlots {
+  private readonly gate: SlotGate;
+  private readonly latch: (shard: number) => boolean;
+  private slot = NO_SLOT;
+  private mayCross = false;
+
+  /** `latch` adds a shard to the running script. False: the script starts again. */
+  constructor(gate: SlotGate, latch: (shard: number) => boolean) {
+    this.gate = gate;
+    this.latch = latch;
+  }
+
+  /** `slot`: of the declared keys. `mayCross`: the script may use all slots of this node. */
+  begin(slot: number, mayCross: boolean): void {
+    this.slot = slot;
+    this.mayCross = mayCross;
+  }
+
+  /** The error if the script may not run this command, or null. */
+  refuse(session: Session, command: Command, args: Args, nowMs: number): string | null {
+    const { gate } = this;
+    const verdict = gate.admit(session, command, args);
+    if (verdict === REFUSED) return WHILE_DOWN.get(gate.error) ?? NOT_LOCAL;
+    const isHere =
+      verdict === OPEN
+        ? this.latch(gate.keys.shard) && gate.admitKeys(session, command, args, nowMs) === RUNS
+        : verdict === RUNS;
+    if (!isHere) return NOT_LOCAL;
+    const { slot } = gate.keys;
+    if (this.slot === NO_SLOT) this.slot = slot;
+    return this.mayCross || slot === NO_SLOT || slot === this.slot ? null : OTHER_SLOT;
+  }
+}

@@ -1,0 +1,174 @@
+/**
+ * The gate of cluster mode: does this node serve the slot of a request? The answer holds while the state word stays the same (rule "decide
+ * under the latch"). In an open slot it also depends on which keys are here (rule "open slots are decided under the latch").
+ */
+import type { Command } from '../../../engine/api/command.ts';
+import { ASKING, type Session } from '../../../engine/api/session.ts';
+import { FLAG } from '../../../engine/api/spec.ts';
+import { SPIN_MICROS } from '../../../engine/dispatch/command-latches.ts';
+import type { Executor } from '../../../engine/dispatch/executor.ts';
+import { ClientSnapshot } from '../../../engine/dispatch/modes/client-snapshot.ts';
+import { flagsWithScript } from '../../../engine/dispatch/script-flags.ts';
+import type { Args } from '../../../resp/args.ts';
+import { slotOf } from '../../../storage/keyspace/slot.ts';
+import { GENERATION_BITS, STATE } from '../../../storage/shard/shared-memory.ts';
+import { NO_SLOT, namesChannels, RequestKeys, storesReply } from './request-keys.ts';
+import { redirection, SLOT_ERROR } from './slot-errors.ts';
+import { FREE, type SlotView } from './slot-view.ts';
+
+/** Verdicts. */
+export const RUNS = 0;
+/** `error` has the reply. */
+export const REFUSED = 1;
+/** The request waits until its slot is released, or its keys have moved. */
+export const HELD = 2;
+/** The request runs only if `admitKeys` agrees under its latch. */
+export const OPEN = 3;
+
+const FREE_READS = FREE.reads;
+const FREE_ALL = FREE.all;
+const NOT_ASKING = ASKING.no;
+const CHANGING_FLAGS = FLAG.write | FLAG.may_replicate;
+
+function flagsOf(session: Session, command: Command, args: Args): number {
+  const flags = command.runsTransaction
+    ? session.multi!.gateFlags(command)
+    : flagsWithScript(session.server.scripting, command, args);
+  return storesReply(session, command) ? flags | FLAG.write : flags;
+}
+
+function runsScripts({ multi }: Session, command: Command): boolean {
+  return command.runsTransaction ? multi!.commands.some(({ isScript }) => isScript) : command.isScript;
+}
+
+export class SlotGate {
+  readonly view: SlotView;
+  /** Of the last request that `admit` has seen. */
+  readonly keys: RequestKeys;
+  error = '';
+  private readonly executor: Executor;
+  private readonly free: Uint8Array;
+  /** Of the state word, when the view was last synchronized. */
+  private generation = -1;
+
+  constructor(view: SlotView, executor: Executor) {
+    this.view = view;
+    this.free = view.free;
+    this.executor = executor;
+    this.keys = new RequestKeys(executor);
+  }
+
+  /** Makes the view at least as new as the state word `bits`. A running script keeps its view: other clients get BUSY meanwhile. */
+  follow(bits: number): void {
+    if ((bits & GENERATION_BITS) === this.generation || this.executor.ctx.inScript) return;
+    this.generation = bits & GENERATION_BITS;
+    this.view.sync();
+  }
+
+  /** The short check, for a command with one key of a client without a mode. False: `admit` decides. */
+  isFree(session: Session, command: Command, slot: number): boolean {
+    const free = this.free[slot];
+    return free === FREE_ALL || (free === FREE_READS && session.readsReplica && !command.isWrite);
+  }
+
+  /** The verdict for a command that has just arrived, also one that MULTI will queue. */
+  arrive(session: Session, command: Command | null, args: Args, bits: number): number {
+    this.follow(bits);
+    if (session.asking !== NOT_ASKING && session.multi === null && command?.fullName !== 'client|once')
+      session.asking = session.asking === ASKING.next ? ASKING.now : ASKING.no;
+    if (command === null || !command.arityFits(args.count)) return RUNS;
+    if (command.oneKey && !session.hasMode) {
+      const arg = command.firstKey;
+      const slot = args.located === arg ? args.keySlot : slotOf(args.buf, args.starts[arg], args.ends[arg]);
+      if (this.isFree(session, command, slot)) return RUNS;
+    }
+    const verdict = this.admit(session, command, args);
+    if (verdict !== OPEN || (bits & STATE.loading) !== 0 || this.executor.ctx.inScript) return verdict;
+    return this.peek(session, command, args);
+  }
+
+  /** The verdict by the view, for a command with the right number of arguments. */
+  admit(session: Session, command: Command, args: Args): number {
+    if (command.runsTransaction && session.multi?.aborted !== false) return RUNS;
+    const { keys } = this;
+    keys.locate(session, command, args);
+    const { slot } = keys;
+    if (slot === NO_SLOT) return this.admitKeyless(session, command);
+    if (this.view.owners.ownerOf(slot) === null) return this.refuse(SLOT_ERROR.notServed);
+    if (keys.crossesSlots) return this.refuse(SLOT_ERROR.crossSlot);
+    if (namesChannels(command)) return this.admitChannels(session, slot);
+    const verdict =
+      this.free[slot] === FREE_ALL ? RUNS : this.admitSlot(session, command, slot, flagsOf(session, command, args));
+    const { past } = session;
+    if (verdict === REFUSED || !(past instanceof ClientSnapshot) || past.slots!.hasAllKeys(slot)) return verdict;
+    return this.refuse(SLOT_ERROR.notInSnapshot);
+  }
+
+  /** A script that declares no key may use any slot, and cannot wait once it runs. */
+  private admitKeyless(session: Session, command: Command): number {
+    return this.view.held.size > 0 && runsScripts(session, command) ? HELD : RUNS;
+  }
+
+  /** The source serves the channels of an open slot, and replicas serve those of their master. */
+  private admitChannels(session: Session, slot: number): number {
+    const { owners } = this.view;
+    if (!owners.layout.isUp && !session.server.settings.flag('cluster-allow-pubsubshard-when-down'))
+      return this.refuse(SLOT_ERROR.down);
+    const isAsked = owners.imports.has(slot) && session.asking !== NOT_ASKING;
+    return isAsked || owners.isMine(slot) || owners.isReplicated(slot) ? RUNS : this.refuseMoved(session, slot);
+  }
+
+  private admitSlot(session: Session, command: Command, slot: number, flags: number): number {
+    const { owners, held } = this.view;
+    const writes = (flags & FLAG.write) !== 0;
+    if (!owners.layout.isUp) {
+      if (!session.server.settings.flag('cluster-allow-reads-when-down')) return this.refuse(SLOT_ERROR.down);
+      if (writes) return this.refuse(SLOT_ERROR.onlyReads);
+    }
+    if (held.has(slot) && (held.get(slot) || (flags & CHANGING_FLAGS) !== 0)) return HELD;
+    const isMigrating = owners.targets.has(slot);
+    const isImporting = owners.imports.has(slot);
+    if (command.spec.movesKeys === true)
+      return isImporting || owners.isMine(slot) ? RUNS : this.refuseMoved(session, slot);
+    const isAsking = session.asking !== NOT_ASKING || (flags & FLAG.asking) !== 0;
+    if (isMigrating) return OPEN;
+    if (isImporting && isAsking) return command.oneKey && !session.hasMode ? RUNS : OPEN;
+    const readsHere = session.readsReplica && !writes && owners.isReplicated(slot);
+    return readsHere || owners.isMine(slot) ? RUNS : this.refuseMoved(session, slot);
+  }
+
+  /** Looks at the keys if their latch is free. So MULTI refuses a command when it is queued, and most ASK replies need no waiting. */
+  private peek(session: Session, command: Command, args: Args): number {
+    const { ctx, latching } = this.executor;
+    const latch = latching.latches[this.keys.shard];
+    if (!latch.acquireSpin(SPIN_MICROS)) return OPEN;
+    ctx.held[0] = this.keys.shard;
+    ctx.heldCount = 1;
+    const verdict = this.admitKeys(session, command, args, this.executor.enterShards());
+    latch.release();
+    return verdict === REFUSED ? REFUSED : OPEN;
+  }
+
+  /** After the verdict OPEN, under the latch of the slot's shard. Returns another verdict. */
+  admitKeys(session: Session, command: Command, args: Args, nowMs: number): number {
+    const { slot, shard } = this.keys;
+    const { hasPresent, hasMissing, hasLocked, hasSeveral } = this.keys.presence(session, command, args, nowMs);
+    const target = this.view.owners.targets.get(slot);
+    if (!hasMissing || (target === undefined && !hasSeveral)) return RUNS;
+    // a key may expire or be evicted while its copy travels. After ASK the client could overtake the copy, which would then undo its write
+    if (hasLocked) return HELD;
+    this.error = target === undefined || hasPresent ? SLOT_ERROR.tryAgain : redirection('ASK', slot, target, session);
+    // ASK shows that the key has left. If a crash brought it back, it would hide the client's write on the target
+    this.executor.batch.touch(shard);
+    return REFUSED;
+  }
+
+  private refuseMoved(session: Session, slot: number): number {
+    return this.refuse(redirection('MOVED', slot, this.view.owners.ownerOf(slot)!, session));
+  }
+
+  private refuse(error: string): number {
+    this.error = error;
+    return REFUSED;
+  }
+}

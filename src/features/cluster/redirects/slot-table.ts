@@ -1,0 +1,127 @@
+/**
+ * Cluster mode: which node serves each slot, and in which slots writes wait. Workers decide by a copy (slot-view.ts).
+ *
+ *   layout   a SlotLayout as JSON
+ *   holds    Int32: number of changes | number of holds in all slots | for each slot: holds of writes, and in the upper half holds of all commands
+ *
+ * A change takes no latch. It raises the generation of the state word, so each command that has no latches yet passes the gate again.
+ * A thread that takes a shard's latch after the change has seen the last command that ran there by the old table.
+ */
+
+import { DOORBELL_WORDS, Doorbell } from '../../../../native-free-shm/doorbell.ts';
+import { SharedJson } from '../../../../native-free-shm/shared-json.ts';
+import { SLOTS } from '../../../storage/keyspace/slot.ts';
+import { NodeListCodec } from '../../../storage/keyspace/slot-text.ts';
+import { HiddenSlots } from '../../../storage/shard/hidden-slots.ts';
+import { ShardOwners } from '../../../storage/shard/shard-owners.ts';
+import { FIRST_WORKER, PROCESS, type SharedMemory, STATE_GENERATION } from '../../../storage/shard/shared-memory.ts';
+
+type Ranges = readonly (readonly [first: number, last: number])[];
+
+export interface SlotNode {
+  id: string;
+  ip: string;
+  hostname: string;
+  /** Ports; 0: none. */
+  port: number;
+  tlsPort: number;
+  /** The id of its master. Null: it is a master. */
+  master: string | null;
+  slots: Ranges;
+}
+
+export interface SlotLayout {
+  /** cluster_state is ok. */
+  isUp: boolean;
+  /** This node comes first. */
+  nodes: readonly SlotNode[];
+  migrating: readonly (readonly [slot: number, target: string])[];
+  importing: readonly (readonly [slot: number, source: string])[];
+}
+
+const CHANGES = 0;
+const ALL_HOLDS = 1;
+const FIRST_SLOT = 2;
+const FULL_HOLD = 1 << 16;
+
+export class SlotTable {
+  readonly hidden: HiddenSlots;
+  private readonly json: SharedJson<SlotLayout>;
+  private readonly holds: Int32Array;
+  private readonly process: Int32Array;
+  private readonly owners: ShardOwners;
+
+  /** For any thread, also one without a number. */
+  constructor(shared: Pick<SharedMemory, 'slotTable' | 'process' | 'owners'>) {
+    this.json = new SharedJson<SlotLayout>(shared.slotTable!.layout, new NodeListCodec());
+    this.holds = new Int32Array(shared.slotTable!.holds);
+    this.hidden = new HiddenSlots(shared.slotTable!.hidden);
+    this.process = new Int32Array(shared.process);
+    this.owners = new ShardOwners(shared.owners);
+  }
+
+  /** Differs after each change. */
+  get version(): number {
+    return Atomics.load(this.holds, CHANGES);
+  }
+
+  /** Null before the first `publish`: no slot is served. */
+  layout(): SlotLayout | null {
+    return this.json.read();
+  }
+
+  publish({ isUp, nodes, migrating, importing }: SlotLayout): void {
+    const brief = nodes.map(({ id, ip, hostname, port, tlsPort, master, slots }) => {
+      return { id, ip, hostname, port, tlsPort, master, slots };
+    });
+    if (!this.json.write({ isUp, nodes: brief, migrating, importing })) throw new Error('the slot table is full');
+    this.announce();
+  }
+
+  /** Writes of clients to these slots wait until `releaseWrites`. Holds add up. Expiry, eviction and FLUSHALL go on. */
+  holdWrites(slots: Ranges): void {
+    this.addHolds(slots, 1);
+  }
+
+  releaseWrites(slots: Ranges): void {
+    this.addHolds(slots, -1);
+  }
+
+  /** As `holdWrites`, but reads wait, too. */
+  holdCommands(slots: Ranges): void {
+    this.addHolds(slots, FULL_HOLD);
+  }
+
+  releaseCommands(slots: Ranges): void {
+    this.addHolds(slots, -FULL_HOLD);
+  }
+
+  /** The slots in which writes wait. True: reads wait, too. */
+  heldSlots(): Map<number, boolean> {
+    const held = new Map<number, boolean>();
+    if (Atomics.load(this.holds, ALL_HOLDS) === 0) return held;
+    for (let slot = 0; slot < SLOTS; slot++) {
+      const holds = this.holds[FIRST_SLOT + slot];
+      if (holds !== 0) held.set(slot, holds >= FULL_HOLD);
+    }
+    return held;
+  }
+
+  private addHolds(slots: Ranges, step: number): void {
+    for (const [first, last] of slots) {
+      for (let slot = first; slot <= last; slot++) Atomics.add(this.holds, FIRST_SLOT + slot, step);
+      Atomics.add(this.holds, ALL_HOLDS, Math.sign(step) * (last - first + 1));
+    }
+    this.announce();
+  }
+
+  private announce(): void {
+    Atomics.add(this.holds, CHANGES, 1);
+    Atomics.add(this.process, PROCESS.state, STATE_GENERATION);
+    for (const worker of this.owners.running()) this.ringWorker(worker);
+  }
+
+  readonly ringWorker = (worker: number): void => {
+    new Doorbell(this.process, PROCESS.doorbells + (FIRST_WORKER + worker) * DOORBELL_WORDS).ring();
+  };
+}

@@ -1,0 +1,47 @@
+/** Joins the pieces that a source sends into whole records. */
+import { Args } from '../../../resp/args.ts';
+import { ReplyWriter } from '../../../resp/reply-writer.ts';
+import { NEED_MORE, RequestReader } from '../../../resp/request-reader.ts';
+import { MigrationError } from './migration-job.ts';
+
+/** A source sends no value over 1 GiB. The rest is for its key and the command. */
+const MOST_RECORD_BYTES = 2 ** 30 + 2 ** 25;
+
+export function recordReader(): RequestReader {
+  const reader = new RequestReader();
+  // the source has accepted the values already
+  reader.maxBulkBytes = Number.MAX_SAFE_INTEGER;
+  return reader;
+}
+
+export class ImportFrames {
+  private readonly input = new ReplyWriter();
+  private readonly reader = recordReader();
+  private readonly args = new Args();
+
+  get isInRecord(): boolean {
+    return this.input.pos > 0;
+  }
+
+  /** Returns the records that are complete now, in memory of their own. */
+  add(piece: Uint8Array): Uint8Array {
+    const { input, reader } = this;
+    input.raw(Buffer.from(piece.buffer, piece.byteOffset, piece.length), 0, piece.length);
+    const { buf, pos } = input;
+    let end = 0;
+    while (end < pos) {
+      const next = reader.read(buf, end, pos, this.args);
+      if (next === NEED_MORE && reader.needBytes > MOST_RECORD_BYTES)
+        throw new MigrationError('A record is larger than 1 GiB');
+      if (next === NEED_MORE) break;
+      if (next < 0) throw new MigrationError(reader.error);
+      end = next;
+    }
+    const frames = new Uint8Array(buf.subarray(0, end));
+    if (end === 0) return frames;
+    const rest = Buffer.from(buf.subarray(end, pos));
+    input.rewind(0);
+    input.raw(rest, 0, rest.length);
+    return frames;
+  }
+}

@@ -1,0 +1,82 @@
+/** The source's connection to the target. It sends the steps of CLUSTER IMPORTSLOTS; each failure is a MigrationError. */
+
+import type { Acceptor } from '../../../server/main/acceptor.ts';
+import { TargetError, TargetLink, type Words } from '../../migrate/target-link.ts';
+import type { NodeRecord } from '../bus/bus-types.ts';
+import { MigrationError } from './migration-job.ts';
+import type { MigrationPlan } from './migration-messages.ts';
+
+/** Below the least proto-max-bulk-len and client-query-buffer-limit, also if two wait in the target's buffer. */
+const DATA_BYTES = 256 * 1024;
+const DATA_AT_ONCE = 3;
+export const WINDOW_BYTES = DATA_AT_ONCE * DATA_BYTES;
+/** While commands are held, the target must answer within the node timeout, or this time if it is longer. */
+const LEAST_PATIENCE_MS = 5000;
+
+export class ImportLink {
+  private readonly acceptor: Acceptor;
+  private readonly link: TargetLink;
+  private readonly plan: MigrationPlan;
+  /** Null: there is no password, or it has been sent. */
+  private login: Words | null = null;
+
+  constructor(acceptor: Acceptor, plan: MigrationPlan, target: NodeRecord) {
+    const { settings } = (this.acceptor = acceptor);
+    const port = settings.flag('tls-cluster') ? target.tlsPort : target.port;
+    this.link = new TargetLink(acceptor, target.ip, port, settings.number('repl-timeout') * 1000);
+    this.plan = plan;
+    const [user, password] = [settings.text('masteruser'), settings.text('masterauth')];
+    if (password !== '') this.login = user === '' ? ['AUTH', password] : ['AUTH', user, password];
+  }
+
+  /** For the switch, in which clients wait for each step. */
+  limitWaiting(): void {
+    const patienceMs = Math.max(this.acceptor.settings.number('cluster-node-timeout'), LEAST_PATIENCE_MS);
+    this.link.timeoutMs = Math.min(this.link.timeoutMs, patienceMs);
+  }
+
+  /** BEGIN and OUTCOME name the whole plan. Returns the reply. */
+  describe(step: 'BEGIN' | 'OUTCOME'): Promise<string> {
+    const { source, target, slots } = this.plan;
+    return this.step(step, [source, target, ...slots.flat()]);
+  }
+
+  async step(step: string, words: Words = []): Promise<string> {
+    return (await this.steps(step, [words]))[0];
+  }
+
+  /** Returns when the target has applied all whole records in them. */
+  async send(bytes: Buffer): Promise<void> {
+    const pieces: Words[] = [];
+    for (let at = 0; at < bytes.length; at += DATA_BYTES) pieces.push([bytes.subarray(at, at + DATA_BYTES)]);
+    while (pieces.length > 0) await this.steps('DATA', pieces.splice(0, DATA_AT_ONCE));
+  }
+
+  private async steps(step: string, list: readonly Words[]): Promise<string[]> {
+    if (this.login !== null) {
+      const [reply] = await this.call([this.login]);
+      if (reply.startsWith('-')) throw new MigrationError(`Failed to AUTH to target node: ${reply.slice(1)}`);
+      this.login = null;
+    }
+    const replies = await this.call(list.map((words) => ['CLUSTER', 'IMPORTSLOTS', step, this.plan.name, ...words]));
+    const error = replies.find((reply) => reply.startsWith('-'));
+    if (error === undefined) return replies;
+    if (/^-ERR unknown subcommand/i.test(error))
+      throw new MigrationError('The target is not a Skein node. Use redis-cli --cluster reshard');
+    throw new MigrationError(`The target has refused: ${error.replace(/^-(ERR )?/, '')}`);
+  }
+
+  private async call(commands: readonly Words[]): Promise<string[]> {
+    try {
+      return await this.link.pipeline(commands);
+    } catch (error) {
+      if (!(error instanceof TargetError)) throw error;
+      const what = error.phase === 'connecting' ? 'Unable to connect to target node' : 'Connection lost to target';
+      throw new MigrationError(`${what}: ${error.message}`);
+    }
+  }
+
+  close(): void {
+    this.link.close();
+  }
+}

@@ -1,0 +1,88 @@
+/** What worker 0 does for an import: markers, records, and the sync of the journals. */
+
+import { areSynced, endStamps } from '../../../engine/api/journal-stamps.ts';
+import { FLAG } from '../../../engine/api/spec.ts';
+import { Args } from '../../../resp/args.ts';
+import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
+import { markerKey } from '../../../storage/keyspace/own-keys.ts';
+import { entryOf } from '../../../storage/shard/held-slots.ts';
+import { WAIT_BITS } from '../../../storage/shard/shared-memory.ts';
+import type { SlotRange } from '../../../storage/shard/topology.ts';
+import { deleteMarkers } from '../../migrate/slot-deletion.ts';
+import { slotsIn } from '../bus/slot-ranges.ts';
+import { recordReader } from './import-frames.ts';
+import { FLUSHED, MigrationError } from './migration-job.ts';
+import type { ImportWork } from './migration-messages.ts';
+import { RecordRunner } from './record-runner.ts';
+import { keysInSlots } from './record-slots.ts';
+
+const NO_MEMORY = 'Ran out of memory (OOM) during slot import';
+
+/** Returns the problem, or null. */
+export function doImportWork(worker: WorkerThread, work: ImportWork): Promise<string | null> {
+  const { slots } = work;
+  if (work.type === 'apply') return problemOf(apply(worker, slots, Buffer.from(work.frames.buffer)));
+  if (work.type === 'mark') return writeMarkers(worker, slotsIn(slots), WAIT_BITS, work.note);
+  return problemOf(work.type === 'sync' ? sync(worker) : deleteMarkers(worker, slotsIn(slots)));
+}
+
+async function problemOf(work: Promise<void>): Promise<string | null> {
+  try {
+    await work;
+    return null;
+  } catch (error) {
+    if (error instanceof MigrationError) return error.message;
+    throw error;
+  }
+}
+
+/** Returns the problem, or null. */
+export function writeMarkers(
+  worker: WorkerThread,
+  slots: Iterable<number>,
+  waitBits: number,
+  note = '',
+): Promise<string | null> {
+  function* records(): Generator<Args> {
+    for (const slot of slots) yield Args.of('SET', markerKey(slot).toString(), note);
+  }
+  return problemOf(new RecordRunner(worker, waitBits).run(records()));
+}
+
+async function apply(worker: WorkerThread, slots: SlotRange[], frames: Buffer): Promise<void> {
+  const { shardSteps, access, executor } = worker;
+  const [[slot]] = slots;
+  if ((await shardSteps.read(access.shardOfSlot[slot], (ks) => entryOf(ks, markerKey(slot)))) === 0)
+    throw new MigrationError(FLUSHED);
+  await new RecordRunner(worker, WAIT_BITS).run(checkedRecords(worker, slots, frames));
+  // the last value may be large, and a full node would refuse the writes of its own slots, too
+  if (executor.memory.isRefusing()) throw new MigrationError(NO_MEMORY);
+}
+
+function* checkedRecords(worker: WorkerThread, slots: SlotRange[], frames: Buffer): Generator<Args> {
+  const { commands, evictor, executor } = worker;
+  const { memory, ctx } = executor;
+  const reader = recordReader();
+  const args = new Args();
+  for (let at = 0; at < frames.length; yield args) {
+    at = reader.read(frames, at, frames.length, args);
+    args.located = 0;
+    const command = args.count === 0 ? null : commands.lookupOwn(args);
+    if (command === null || keysInSlots(command, args, slots) !== 'all')
+      throw new MigrationError('A record is unknown, or has keys in other slots');
+    if (!memory.isLimited || (command.flagBits & FLAG.denyoom) === 0) continue;
+    evictor.makeRoom();
+    if (memory.isRefusing() || (ctx.memoryRules !== null && memory.rules.refusal(command, args, 0) !== null))
+      throw new MigrationError(NO_MEMORY);
+  }
+}
+
+async function sync({ durability, shardSteps }: WorkerThread): Promise<void> {
+  const { journals, control } = durability;
+  const stamps = endStamps(journals);
+  while (journals[0].enabled && !areSynced(journals, stamps)) {
+    if (durability.diskBroken()) throw new MigrationError(control.diskErrorText());
+    durability.awaitDurable(stamps);
+    await shardSteps.nextRing();
+  }
+}

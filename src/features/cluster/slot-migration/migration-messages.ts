@@ -1,0 +1,45 @@
+/** Messages of atomic slot migration (src/features/cluster/slot-migration). */
+
+import type { SlotRange } from '../../../storage/shard/topology.ts';
+
+/** One part of CLUSTER MIGRATESLOTS. */
+export interface MigrationOrder {
+  slots: SlotRange[];
+  target: string;
+}
+
+/** The same on both nodes. */
+export interface MigrationPlan extends MigrationOrder {
+  name: string;
+  source: string;
+}
+
+/** The connection of the source, on the target. */
+export interface ImportClient {
+  id: number;
+  record: number;
+}
+
+/** CLUSTER IMPORTSLOTS, for an import that has begun. */
+export type ImportStep = { name: string } & (
+  | { type: 'data'; bytes: Uint8Array }
+  | { type: 'sync' | 'end' }
+  | { type: 'take'; epoch: number; mostEpoch: number }
+);
+
+/** What commands ask the acceptor. */
+export type MigrationRequest =
+  | { type: 'migrate'; orders: MigrationOrder[] }
+  | { type: 'list'; resp: 2 | 3 }
+  | { type: 'cancel' }
+  | { type: 'begin'; plan: MigrationPlan; client: ImportClient }
+  | { type: 'outcome'; plan: MigrationPlan }
+  | ImportStep;
+
+/** What the acceptor asks worker 0. */
+export type ImportWork =
+  /** `note`: the value of the markers. */
+  | { type: 'mark'; slots: SlotRange[]; note: string }
+  | { type: 'unmark' | 'sync'; slots: SlotRange[] }
+  /** `frames`: whole records. */
+  | { type: 'apply'; slots: SlotRange[]; frames: Uint8Array };

@@ -1,0 +1,109 @@
+/**
+ * The source's part of the switch (rule "one node serves a moving slot"). After TAKE the target may claim the slots at any time, even after
+ * a restart. So no timeout ends the wait: the source must learn of the claim, or make it impossible.
+ */
+
+import { pause } from '../../../env/pauses.ts';
+import type { Acceptor } from '../../../server/main/acceptor.ts';
+import type { SlotRange } from '../../../storage/shard/topology.ts';
+import type { BusView } from '../bus/bus-types.ts';
+import { FLAG } from '../bus/packet.ts';
+import { intersect, normalize } from '../bus/slot-ranges.ts';
+import { ImportLink } from './import-link.ts';
+import type { SwitchNote } from './import-marks.ts';
+import { MigrationError, nodeOf, ownsAll, ownsAny, POLL_MS } from './migration-job.ts';
+import type { MigrationPlan } from './migration-messages.ts';
+
+const ASK_MS = 100;
+
+export class OwnerSwitch {
+  private readonly acceptor: Acceptor;
+  private readonly plan: MigrationPlan;
+  private readonly slots: SlotRange[];
+  private readonly mostEpoch: number;
+  private link: ImportLink | null;
+  /** Of the first step that has failed. */
+  private problem: string | null = null;
+  /** The target has said that it will not claim the slots. */
+  private isRefused = false;
+  private isDecided = false;
+
+  /** `link`: TAKE is sent on it. Null: an earlier process may have sent it. */
+  constructor(acceptor: Acceptor, { plan, mostEpoch }: SwitchNote, link: ImportLink | null) {
+    this.acceptor = acceptor;
+    this.plan = plan;
+    this.slots = normalize(plan.slots);
+    this.mostEpoch = mostEpoch;
+    this.link = link;
+  }
+
+  private get view(): BusView {
+    return this.acceptor.cluster!.view;
+  }
+
+  /** Returns when the target owns the slots, and throws when it is certain that it does not get them. */
+  async decide(): Promise<void> {
+    this.acceptor.host.watch(this.askTarget());
+    try {
+      await this.awaitOwner();
+    } catch (error) {
+      this.link?.close();
+      throw error;
+    } finally {
+      this.isDecided = true;
+    }
+  }
+
+  /** Lets the target serve. If it does not hear this, it begins after the node timeout. */
+  async confirm(): Promise<void> {
+    const end = (link: ImportLink): Promise<string> => link.step('END');
+    // the old connection may have broken unnoticed
+    if ((await this.attempt(end)) === null) await this.attempt(end);
+    this.link?.close();
+  }
+
+  private async askTarget(): Promise<void> {
+    if (this.link === null) this.problem = 'A restart or a failover of the source has interrupted the switch';
+    else await this.attempt((link) => link.step('TAKE', [this.view.currentEpoch, this.mostEpoch]));
+    for (await pause(ASK_MS); !this.isDecided; await pause(ASK_MS))
+      if ((await this.attempt((link) => link.describe('OUTCOME'))) === '+KEPT') this.isRefused = true;
+  }
+
+  /** Returns the reply, or null. After a failure the next step has a new connection. */
+  private async attempt(step: (link: ImportLink) => Promise<string>): Promise<string | null> {
+    const target = nodeOf(this.view, this.plan.target);
+    if (target === undefined) return null;
+    const link = (this.link ??= new ImportLink(this.acceptor, this.plan, target));
+    link.limitWaiting();
+    try {
+      return await step(link);
+    } catch (error) {
+      if (!(error instanceof MigrationError)) throw error;
+      this.problem ??= error.message;
+      link.close();
+      if (this.link === link) this.link = null;
+      return null;
+    }
+  }
+
+  private async awaitOwner(): Promise<void> {
+    const { host, settings } = this.acceptor;
+    for (let aliveMs = host.clock.steadyMs(); ownsAny(this.view.nodes[0], this.slots); await pause(POLL_MS)) {
+      if (this.isRefused) throw new MigrationError(this.problem ?? 'The claim of the target has lost to a newer epoch');
+      const target = nodeOf(this.view, this.plan.target);
+      if (target !== undefined && (target.flags & FLAG.failed) === 0) aliveMs = host.clock.steadyMs();
+      // within a node timeout, each node that has heard a claim corrects this one
+      else if (host.clock.steadyMs() - aliveMs > settings.number('cluster-node-timeout'))
+        await this.outbid(this.mostEpoch);
+    }
+    if (!ownsAll(nodeOf(this.view, this.plan.target), this.slots))
+      throw new MigrationError('Slots are no longer owned by myself');
+  }
+
+  /** The failed target may have a claim on its disk. An epoch above all that it was allowed to take makes that claim lose. */
+  private async outbid(epoch: number): Promise<void> {
+    const slots = intersect(this.slots, this.view.nodes[0].slots);
+    const reply = await this.acceptor.cluster!.command({ name: 'take-slots', slots, node: this.plan.source, epoch });
+    if (!('error' in reply)) throw new MigrationError('The target has failed during the switch');
+  }
+}

@@ -1,0 +1,120 @@
+/**
+ * Runs records on a worker, in short turns. As for the commands of a master, there is no gate and no key expires. Unlike those, they go to
+ * this node's own replication stream.
+ */
+import type { Command } from '../../../engine/api/command.ts';
+import { BUSY, DONE } from '../../../engine/dispatch/executor.ts';
+import { beginBuild, hasLongPayload } from '../../../engine/dispatch/long-payloads.ts';
+import { routeError, SEVERAL_SHARDS } from '../../../engine/dispatch/shard-router.ts';
+import { nextIteration } from '../../../env/pauses.ts';
+import type { Args } from '../../../resp/args.ts';
+import { ReplyWriter } from '../../../resp/reply-writer.ts';
+import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
+import type { PayloadBuild } from '../../../storage/keyspace/payload-build.ts';
+import { PROCESS_BITS, STATE } from '../../../storage/shard/shared-memory.ts';
+import { MigrationError } from './migration-job.ts';
+
+const TURN_MS = 1;
+const MINUS = 45;
+
+export class RecordRunner {
+  private readonly worker: WorkerThread;
+  private readonly waitBits: number;
+  private readonly reply = new ReplyWriter(1024);
+  private turnEndMs = 0;
+
+  /** Records wait while one of these bits of STATE is set. */
+  constructor(worker: WorkerThread, waitBits: number) {
+    this.worker = worker;
+    this.waitBits = waitBits | STATE.loading | STATE.shuttingDown;
+  }
+
+  /** `records`: data commands with the right number of arguments. Throws MigrationError if one fails. */
+  async run(records: Iterable<Args>): Promise<void> {
+    const { commands, host } = this.worker;
+    this.beginTurn();
+    try {
+      for (const args of records) {
+        const command = commands.lookupOwn(args)!;
+        if (hasLongPayload(command, args)) await this.runLong(command, args);
+        else if (this.attempt(command, args, null) !== DONE) await this.runWaiting(command, args, null);
+        if (host.clock.steadyMs() > this.turnEndMs) await this.waitFor(nextIteration());
+      }
+    } finally {
+      this.endTurn();
+    }
+  }
+
+  private beginTurn(): void {
+    this.worker.readClock();
+    this.turnEndMs = this.worker.host.clock.steadyMs() + TURN_MS;
+  }
+
+  private endTurn(): void {
+    this.worker.durability.drainAll();
+    this.worker.dispatcher.publish();
+  }
+
+  private async waitFor(event: Promise<void>): Promise<void> {
+    this.endTurn();
+    await event;
+    this.beginTurn();
+  }
+
+  /** The value of a long RESTORE is built in steps, so that clients of the shard do not wait for it. */
+  private async runLong(command: Command, args: Args): Promise<void> {
+    const { executor, shardSteps } = this.worker;
+    const shard = this.route(command, args);
+    const build = beginBuild(executor, command, args);
+    try {
+      while (!build.isDone) await shardSteps.read(shard, () => build.step());
+      await this.runWaiting(command, args, build);
+    } finally {
+      if (build.hasValue) await shardSteps.read(shard, () => build.drop());
+    }
+  }
+
+  private async runWaiting(command: Command, args: Args, build: PayloadBuild | null): Promise<void> {
+    while (this.attempt(command, args, build) !== DONE) await this.waitFor(this.worker.shardSteps.nextRing());
+  }
+
+  private route(command: Command, args: Args): number {
+    const shard = this.worker.executor.router.route(command, args, 0);
+    if (shard < SEVERAL_SHARDS) throw new MigrationError(routeError(shard));
+    return shard;
+  }
+
+  /** Returns an outcome of `Executor.execute`. */
+  private attempt(command: Command, args: Args, build: PayloadBuild | null): number {
+    const { executor, access, durability } = this.worker;
+    const { reply } = this;
+    const bits = (executor.gateBits = access.stateBits() & PROCESS_BITS);
+    if ((bits & STATE.replica) !== 0) throw new MigrationError('A failover occurred during slot import');
+    if (durability.diskBroken()) throw new MigrationError(durability.control.diskErrorText());
+    if ((bits & this.waitBits) !== 0) return BUSY;
+    this.route(command, args);
+    reply.rewind(0);
+    const outcome = this.execute(command, args, build);
+    if (reply.pos > 0 && reply.buf[0] === MINUS)
+      throw new MigrationError(`${command.fullName} has failed: ${reply.buf.toString('latin1', 1, reply.pos - 2)}`);
+    return outcome;
+  }
+
+  private execute(command: Command, args: Args, build: PayloadBuild | null): number {
+    const { executor, pushes } = this.worker;
+    const { ctx } = executor;
+    const { maxBulkBytes } = ctx;
+    ctx.session = null;
+    ctx.obeysMaster = true;
+    ctx.maxBulkBytes = Number.MAX_SAFE_INTEGER;
+    ctx.build = build;
+    pushes.reads.beginForwarded(-1, -1, false);
+    const outcome = executor.executeWaiting(command, args, this.reply, 0, false, false);
+    ctx.obeysMaster = false;
+    ctx.maxBulkBytes = maxBulkBytes;
+    ctx.build = null;
+    ctx.large.dropPrivates();
+    executor.batch.clear();
+    return outcome;
+  }
+}

@@ -1,0 +1,84 @@
+/**
+ * The changes of some slots since a snapshot. They are copied out of the replication stream as they come, so the stream does not keep the
+ * changes of all other slots for a slow target. MULTI and EXEC are left out: no client sees the target's keys before the switch.
+ */
+
+import type { CommandTable } from '../../../engine/api/command.ts';
+import { unwrapRecord } from '../../../engine/api/wrapped-records.ts';
+import { Args } from '../../../resp/args.ts';
+import { ReplyWriter } from '../../../resp/reply-writer.ts';
+import { FeedRecords } from '../../../storage/backlog/feed-records.ts';
+import type { StreamLog } from '../../../storage/backlog/stream-log.ts';
+import { isMarkerKey } from '../../../storage/keyspace/own-keys.ts';
+import type { SlotRange } from '../../../storage/shard/topology.ts';
+import { FLUSHED } from './migration-job.ts';
+import { keysInSlots } from './record-slots.ts';
+
+/** The event loop runs after this many bytes of the stream. */
+const TURN_BYTES = 512 * 1024;
+
+export class SlotChanges {
+  /** The stream is read up to here. */
+  offset: number;
+  /** Length of the records that `take` would return. */
+  bytes = 0;
+  private readonly stream: StreamLog;
+  private readonly commands: CommandTable;
+  private readonly slots: SlotRange[];
+  private readonly unwrapped = new Args();
+  private readonly out = new ReplyWriter();
+  private pieces: Buffer[] = [];
+
+  /** Under all latches, at the cut of the snapshot. */
+  constructor(stream: StreamLog, commands: CommandTable, slots: SlotRange[]) {
+    this.stream = stream;
+    this.commands = commands;
+    this.slots = slots;
+    this.offset = stream.cut([]);
+    stream.keepFor(this, this.offset);
+  }
+
+  /** Reads the next part of the stream. Returns why the migration cannot go on, or null. */
+  read(): string | null {
+    const { stream, out } = this;
+    const records = new FeedRecords(stream, { offset: this.offset, db: 0 }, stream.headNow());
+    while (records.offset - this.offset < TURN_BYTES) {
+      const found = records.next();
+      if (found === 'end') break;
+      if (found === 'gone' || found === 'too large') return `The changes in the replication stream are ${found}`;
+      if (found === 'command' && !this.copy(records.args)) return FLUSHED;
+    }
+    if (out.pos > 0) this.pieces.push(Buffer.from(out.buf.subarray(0, out.pos)));
+    this.bytes += out.pos;
+    out.rewind(0);
+    this.offset = records.offset;
+    stream.keepFor(this, this.offset);
+    return null;
+  }
+
+  /** False: the record deletes all keys. */
+  private copy(record: Args): boolean {
+    const args = unwrapRecord(record, this.unwrapped) ? this.unwrapped : record;
+    const command = this.commands.lookupOwn(args);
+    if (keysInSlots(command, args, this.slots) === 'none')
+      return command?.fullName !== 'flushall' && command?.fullName !== 'flushdb';
+    // each node has its own markers
+    if (isMarkerKey(args.buf, args.starts[1], args.ends[1])) return true;
+    this.out.array(args.count);
+    for (let i = 0; i < args.count; i++) this.out.bulk(args.buf, args.starts[i], args.ends[i]);
+    return true;
+  }
+
+  /** Removes and returns the oldest records: at least `bytes` bytes, or all. */
+  take(bytes: number): Buffer {
+    let count = 0;
+    for (let sum = 0; sum < bytes && count < this.pieces.length; ) sum += this.pieces[count++].length;
+    const frames = Buffer.concat(this.pieces.splice(0, count));
+    this.bytes -= frames.length;
+    return frames;
+  }
+
+  close(): void {
+    this.stream.keepFor(this, null);
+  }
+}

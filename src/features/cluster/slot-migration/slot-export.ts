@@ -1,0 +1,203 @@
+/** The source of a migration: sends a snapshot, then the changes, holds the commands of the slots, and hands them over. */
+
+import { nextIteration, pause } from '../../../env/pauses.ts';
+import type { Acceptor } from '../../../server/main/acceptor.ts';
+import { newConnectionLimits, OUTPUT_CLASS, readConnectionLimits } from '../../../server/net/connection-limits.ts';
+import { underAllLatchesSoon } from '../../../server/threads/all-latches.ts';
+import { INTEREST, NOTIFY, PROCESS, SHARD } from '../../../storage/shard/shared-memory.ts';
+import type { SlotRange } from '../../../storage/shard/topology.ts';
+import { FLAG } from '../bus/packet.ts';
+import { ImportLink, WINDOW_BYTES } from './import-link.ts';
+import { askWorker, formatNote, type SwitchNote } from './import-marks.ts';
+import { type JobReport, MigrationJob, nodeOf, ownsAll, POLL_MS } from './migration-job.ts';
+import type { MigrationPlan } from './migration-messages.ts';
+import { OwnerSwitch } from './owner-switch.ts';
+import { SlotChanges } from './slot-changes.ts';
+import { SlotSnapshot } from './slot-snapshot.ts';
+
+/** The target may know of this many newer epochs than the source. */
+const EPOCH_MARGIN = 100;
+const KEEP_ALIVE_MS = 250;
+/** Commands are held once a round of changes takes less than this, times the number of rounds. So a distant target gets its turn, too. */
+const ROUND_MS = 10;
+
+export class SlotExport extends MigrationJob {
+  private readonly link: ImportLink;
+  /** From the cut until the target has all changes. */
+  private changes: SlotChanges | null = null;
+  private snapshotBytes = 0;
+  private keptAliveMs = 0;
+
+  constructor(acceptor: Acceptor, plan: MigrationPlan) {
+    super(acceptor, plan, 'EXPORT', 'connecting');
+    this.link = new ImportLink(acceptor, plan, nodeOf(this.view, plan.target)!);
+  }
+
+  override checkView(): void {
+    const target = nodeOf(this.view, this.plan.target);
+    if (!ownsAll(this.view.nodes[0], this.slots)) this.stop('Slots are no longer owned by myself');
+    else if (target === undefined || (target.flags & FLAG.failed) !== 0) this.stop('The target has failed');
+  }
+
+  override stop(problem: string): void {
+    if (this.canStop) this.link.close();
+    super.stop(problem);
+  }
+
+  cancel(): void {
+    this.isCancelled = true;
+    this.stop('CLUSTER CANCELSLOTMIGRATIONS');
+  }
+
+  override report(): JobReport {
+    return super.report(this.snapshotBytes, this.changes?.bytes);
+  }
+
+  protected override async work(): Promise<void> {
+    try {
+      this.checkView();
+      await this.link.describe('BEGIN');
+      await this.sendSnapshot();
+      await this.catchUp();
+      await this.switchWithNote();
+    } finally {
+      this.endChanges();
+      this.link.close();
+    }
+  }
+
+  // ---- snapshot
+
+  private async sendSnapshot(): Promise<void> {
+    this.enter('waiting-to-snapshot');
+    while (this.acceptor.snapshots.running) await this.idle();
+    const snapshot = await SlotSnapshot.begin(this.acceptor, this.slots, () => this.beginChanges());
+    this.acceptor.host.watch(this.followChanges());
+    this.enter('snapshotting');
+    const buf = Buffer.allocUnsafeSlow(WINDOW_BYTES);
+    try {
+      for (let bytes = snapshot.read(buf); bytes !== null; bytes = snapshot.read(buf))
+        await (bytes.length > 0 ? this.send(bytes) : this.idle());
+    } finally {
+      this.snapshotBytes = await snapshot.close();
+    }
+  }
+
+  private async send(bytes: Buffer): Promise<void> {
+    await this.link.send(bytes);
+    this.noteContact();
+  }
+
+  /** Waits a moment. Both nodes must notice meanwhile if the other one has given up. */
+  private async idle(): Promise<void> {
+    await pause(POLL_MS);
+    this.throwIfStopped();
+    const nowMs = this.acceptor.host.clock.steadyMs();
+    if (nowMs - this.keptAliveMs < KEEP_ALIVE_MS) return;
+    this.keptAliveMs = nowMs;
+    await this.link.step('DATA', ['']);
+    this.noteContact();
+  }
+
+  // ---- changes
+
+  /** Under all latches. */
+  private beginChanges(): void {
+    const { stream, access, commands } = this.acceptor;
+    this.changes = new SlotChanges(stream, commands, this.slots);
+    Atomics.or(access.process, PROCESS.notify, NOTIFY.stream);
+  }
+
+  private async followChanges(): Promise<void> {
+    const { stream, settings } = this.acceptor;
+    const limits = newConnectionLimits();
+    readConnectionLimits(settings, limits);
+    while (this.changes !== null && this.problem === null) {
+      const end = stream.headNow();
+      const problem = this.changes.read();
+      if (problem !== null) this.stop(problem);
+      if (this.changes.bytes > limits.output[OUTPUT_CLASS.replica].hardBytes)
+        this.stop('The slots change faster than the target takes the changes (client-output-buffer-limit replica)');
+      await (this.changes.offset < end ? nextIteration() : pause(POLL_MS));
+    }
+  }
+
+  private endChanges(): void {
+    this.changes?.close();
+    this.changes = null;
+  }
+
+  /** Returns when all changes so far are on the target's disk and replicas. */
+  private async sendChanges(): Promise<void> {
+    const changes = this.changes!;
+    const end = this.acceptor.stream.headNow();
+    await this.until(() => changes.offset >= end);
+    for (let left = changes.bytes; left > 0; ) {
+      const frames = changes.take(WINDOW_BYTES);
+      left -= frames.length;
+      await this.send(frames);
+    }
+    await this.link.step('SYNC');
+    this.noteContact();
+  }
+
+  private async catchUp(): Promise<void> {
+    const { steadyMs } = this.acceptor.host.clock;
+    this.enter('replicating');
+    for (let round = 1; ; round++) {
+      const begunMs = steadyMs();
+      await this.sendChanges();
+      if (steadyMs() - begunMs < round * ROUND_MS) return;
+    }
+  }
+
+  // ---- switch
+
+  /** The note outlives this process, so its successor knows that the target may claim (resumed-switch.ts). */
+  private async switchWithNote(): Promise<void> {
+    const { acceptor, plan } = this;
+    const note = { plan, mostEpoch: this.view.currentEpoch + EPOCH_MARGIN };
+    const slots: SlotRange[] = [[this.slots[0][0], this.slots[0][0]]];
+    try {
+      await askWorker(acceptor, { type: 'mark', slots, note: formatNote(note) });
+      await Promise.all([askWorker(acceptor, { type: 'sync', slots }), this.awaitReplicas()]);
+      await this.catchUp();
+      await this.handOver(note);
+    } finally {
+      // the marker of a lost slot goes with its keys
+      if (ownsAll(this.view.nodes[0], slots)) await askWorker(acceptor, { type: 'unmark', slots });
+    }
+  }
+
+  private async handOver(note: SwitchNote): Promise<void> {
+    const { access } = this.acceptor;
+    const ownerSwitch = new OwnerSwitch(this.acceptor, note, this.link);
+    this.enter('failover-paused');
+    this.link.limitWaiting();
+    access.slotTable!.holdCommands(this.slots);
+    try {
+      await this.awaitLastCommand();
+      await this.sendChanges();
+      this.throwIfStopped();
+      this.throwIfLeaving();
+      this.endChanges();
+      this.enter('failover-granted');
+      await ownerSwitch.decide();
+    } finally {
+      access.slotTable!.releaseCommands(this.slots);
+    }
+    await ownerSwitch.confirm();
+  }
+
+  /** Commands that had their latches before the hold still run, and so do the blocked clients that they wake (rule "serve before release"). */
+  private async awaitLastCommand(): Promise<void> {
+    const { access } = this.acceptor;
+    let isSettled = false;
+    for (; ; await this.idle()) {
+      await underAllLatchesSoon(access, () => {
+        isSettled = access.headers.every(({ i32 }) => (i32[SHARD.interest] & INTEREST.settling) === 0);
+      });
+      if (isSettled) return;
+    }
+  }
+}

@@ -1,0 +1,154 @@
+/** The target of a migration: takes the steps of CLUSTER IMPORTSLOTS one after the other, and removes the keys if it does not get the slots. */
+
+import type { Acceptor } from '../../../server/main/acceptor.ts';
+import { FLAG } from '../bus/packet.ts';
+import { BusStatus } from '../bus-status.ts';
+import { ImportFrames } from './import-frames.ts';
+import { askWorker, endMarks } from './import-marks.ts';
+import { MigrationError, MigrationJob, nodeOf, ownsAll, ownsAny } from './migration-job.ts';
+import type { ImportClient, ImportStep, MigrationPlan } from './migration-messages.ts';
+
+const WATCH_MS = 50;
+
+export class SlotImport extends MigrationJob {
+  private readonly client: ImportClient;
+  private readonly frames = new ImportFrames();
+  /** Resolves when the steps so far are over. */
+  private steps: Promise<unknown> = Promise.resolve();
+  private openSteps = 0;
+  /** Since the last step. Counted, not measured: while this process stands still, the source is not silent. */
+  private silentMs = 0;
+  /** Monotonic ms when the claim was announced. */
+  private claimedMs = 0;
+  private isConfirmed = false;
+  private wake: () => void = () => {};
+
+  constructor(acceptor: Acceptor, plan: MigrationPlan, client: ImportClient) {
+    super(acceptor, plan, 'IMPORT', 'receiving-snapshot');
+    this.client = client;
+  }
+
+  override checkView(): void {
+    const source = nodeOf(this.view, this.plan.source);
+    if ((this.view.nodes[0].flags & FLAG.master) === 0) this.stop('A failover occurred during slot import');
+    else if (!ownsAll(source, this.slots)) this.stop('Slots are no longer owned by source node');
+  }
+
+  protected override async work(): Promise<void> {
+    const table = this.acceptor.access.slotTable!;
+    table.hidden.add(this.slots);
+    while (!this.isOver()) await this.nextWatch();
+    const isHolding = this.state === 'failover-granted';
+    this.enter('cleaning-up');
+    await this.steps;
+    const isOwner = isHolding && ownsAny(this.view.nodes[0], this.slots);
+    if (isOwner) table.hidden.remove(this.slots);
+    if (isHolding) table.releaseCommands(this.slots);
+    await endMarks(this.acceptor, this.slots, this.view.nodes[0].slots);
+    if (isOwner) return;
+    table.hidden.remove(this.slots);
+    throw new MigrationError('The claim of this node has lost to a newer epoch');
+  }
+
+  private nextWatch(): Promise<void> {
+    this.silentMs = this.openSteps > 0 ? 0 : this.silentMs + WATCH_MS;
+    return new Promise((resolve) => {
+      this.wake = resolve;
+      this.acceptor.host.after(WATCH_MS, resolve);
+    });
+  }
+
+  private isOver(): boolean {
+    const { settings, clientRecords } = this.acceptor;
+    if (clientRecords.read(this.client.record)?.id !== this.client.id) this.stop('Connection lost to source');
+    if (this.silentMs > settings.number('repl-timeout') * 1000) this.stop('The source is silent (repl-timeout)');
+    if (this.problem !== null || this.isConfirmed) return true;
+    if (this.state !== 'failover-granted' || this.openSteps > 0) return false;
+    if (!ownsAny(this.view.nodes[0], this.slots)) return true;
+    const timeoutMs = settings.number('cluster-node-timeout');
+    // A silent source may have died. It serves nothing before it has asked (resumed-switch.ts). But this node may also be cut off, and
+    // not know it yet. Then nobody has heard the claim, and the source will outbid it.
+    const { clock } = this.acceptor.host;
+    const claimedUnixMs = this.claimedMs + clock.wallMs() - clock.monotonicMs();
+    return this.silentMs > timeoutMs && this.hasMajoritySince(claimedUnixMs + timeoutMs / 2);
+  }
+
+  /** Have most masters answered a ping after this time? */
+  private hasMajoritySince(unixMs: number): boolean {
+    const { contacts } = new BusStatus(this.acceptor.memory.bus!).figures;
+    const [myself] = this.view.nodes;
+    const voters = this.view.nodes.filter(({ slots }) => slots.length > 0);
+    const heard = voters.filter((node) => node === myself || (contacts[node.id]?.pongReceived ?? 0) > unixMs);
+    return 2 * heard.length > voters.length;
+  }
+
+  // ---- steps
+
+  /** Runs `step` after the earlier ones. If it throws MigrationError, the import ends. */
+  private enqueue(step: () => Promise<void> | void): Promise<void> {
+    this.openSteps++;
+    this.noteContact();
+    const done = this.steps.then(step).finally(() => {
+      this.openSteps--;
+      this.silentMs = 0;
+    });
+    this.steps = done.catch((error: Error) => this.stop(error.message));
+    return done;
+  }
+
+  begin(): Promise<void> {
+    return this.enqueue(async () => {
+      const { effects } = this.acceptor.cluster!;
+      // keys from an earlier time would come back to life
+      effects.dropKeys(this.slots);
+      await effects.keysDropped;
+      await askWorker(this.acceptor, { type: 'mark', slots: this.slots, note: '' });
+    });
+  }
+
+  step(step: ImportStep): Promise<void> {
+    return this.enqueue(() => {
+      this.throwIfStopped();
+      if (this.canStop === (step.type === 'end')) throw new MigrationError(`Unexpected step ${step.type}`);
+      if (step.type === 'data') return this.apply(step.bytes);
+      if (step.type === 'take') return this.claim(step.epoch, step.mostEpoch);
+      if (step.type === 'sync') return this.sync();
+      this.isConfirmed = true;
+      this.wake();
+    });
+  }
+
+  /** Afterwards this node has claimed the slots, or never will. */
+  settle(): Promise<unknown> {
+    this.stop('The source has given up');
+    // a step that waits for a pause of this node must not delay the source's clients
+    return this.state === 'failover-granted' ? this.enqueue(() => {}) : Promise.resolve();
+  }
+
+  private apply(piece: Uint8Array): Promise<void> {
+    return askWorker(this.acceptor, { type: 'apply', slots: this.slots, frames: this.frames.add(piece) });
+  }
+
+  /** The source will delete its keys. So they must survive a crash and a failover of this node, with any appendfsync. */
+  private async sync(): Promise<void> {
+    if (this.frames.isInRecord) throw new MigrationError('The last record is incomplete');
+    this.enter('waiting-for-paused');
+    await Promise.all([askWorker(this.acceptor, { type: 'sync', slots: this.slots }), this.awaitReplicas()]);
+  }
+
+  /** Commands wait until the source has accepted the claim: it may have got a higher epoch meanwhile. */
+  private async claim(epoch: number, mostEpoch: number): Promise<void> {
+    const { access, cluster } = this.acceptor;
+    const { slots, plan } = this;
+    // FLUSHALL may have come since SYNC
+    await this.apply(new Uint8Array());
+    this.throwIfStopped();
+    this.throwIfLeaving();
+    this.enter('failover-granted');
+    access.slotTable!.holdCommands(slots);
+    const reply = await cluster!.command({ name: 'take-slots', slots, node: plan.source, epoch, mostEpoch });
+    this.claimedMs = this.acceptor.host.clock.monotonicMs();
+    if ('error' in reply) this.problem = reply.error.replace(/^ERR /, '');
+    this.throwIfStopped();
+  }
+}

@@ -1,0 +1,244 @@
+/** The migrations of this node, on the acceptor: checks and starts them, and answers their commands. */
+
+import { randomHex } from '../../../env/random.ts';
+import { ReplyWriter } from '../../../resp/reply-writer.ts';
+import type { Acceptor } from '../../../server/main/acceptor.ts';
+import type { SlotRange } from '../../../storage/shard/topology.ts';
+import type { BusView } from '../bus/bus-types.ts';
+import { FLAG } from '../bus/packet.ts';
+import { hasSlot, intersect, normalize, subtract } from '../bus/slot-ranges.ts';
+import { endMarks, readMarks } from './import-marks.ts';
+import { type JobReport, MigrationError, type MigrationJob, nodeOf, ownsAll, ownsAny } from './migration-job.ts';
+import type {
+  ImportClient,
+  ImportStep,
+  MigrationOrder,
+  MigrationPlan,
+  MigrationRequest,
+} from './migration-messages.ts';
+import { ResumedSwitch } from './resumed-switch.ts';
+import { SlotExport } from './slot-export.ts';
+import { SlotImport } from './slot-import.ts';
+
+const OK = '+OK\r\n';
+const NAME_BYTES = 20;
+
+function refuseIf(condition: boolean, error: string): void {
+  if (condition) throw new MigrationError(error);
+}
+
+export class SlotMigrations {
+  private readonly acceptor: Acceptor;
+  /** Oldest first, each with a promise of its end. */
+  private readonly running = new Map<MigrationJob, Promise<void>>();
+  /** Newest first. */
+  private readonly finished: JobReport[] = [];
+  /** Resolves when what was left of earlier migrations is gone. */
+  private swept: Promise<unknown> = Promise.resolve();
+  private wasReplica = false;
+
+  constructor(acceptor: Acceptor) {
+    this.acceptor = acceptor;
+  }
+
+  private get view(): BusView {
+    return this.acceptor.cluster!.view;
+  }
+
+  private get isMaster(): boolean {
+    return (this.view.nodes[0].flags & FLAG.master) !== 0;
+  }
+
+  isMoving(slot: number): boolean {
+    return [...this.running.keys()].some((job) => hasSlot(job.slots, slot));
+  }
+
+  /** The view has changed, and the workers do not know it yet. */
+  checkView(): void {
+    for (const job of this.running.keys()) job.checkView();
+    if (this.wasReplica && this.isMaster) this.acceptor.host.watch(this.sweep());
+    this.wasReplica = !this.isMaster;
+  }
+
+  /** At the start and after a promotion: begins to finish what interrupted migrations have left. Returns the slots whose keys go. */
+  async sweep(): Promise<SlotRange[]> {
+    if (!this.isMaster) return [];
+    const { acceptor } = this;
+    const table = acceptor.access.slotTable!;
+    const own = this.view.nodes[0].slots;
+    // a note may forbid to serve some of them
+    table.holdCommands(own);
+    // a source that has died right after the switch has marked only its first slot
+    const marks = readMarks(acceptor).then(({ slots, notes }) => {
+      return { notes, slots: normalize([...slots, ...notes.flatMap(({ plan }) => plan.slots)]) };
+    });
+    const swept = marks.then(({ slots, notes }) => {
+      const jobs = notes.map((note) => new ResumedSwitch(acceptor, note));
+      for (const job of jobs) if (this.isUndecided(job)) this.start(job);
+      table.releaseCommands(own);
+      const rest = [...this.running.keys()].reduce((left, job) => subtract(left, job.slots), slots);
+      return rest.length > 0 ? endMarks(acceptor, rest, subtract(rest, this.foreignSlots())) : undefined;
+    });
+    this.swept = Promise.all([this.swept, swept]);
+    acceptor.host.watch(swept);
+    return intersect((await marks).slots, this.foreignSlots());
+  }
+
+  /** Not the slots without an owner: a backup on a new node may have the only copy of their keys. */
+  private foreignSlots(): SlotRange[] {
+    return normalize(this.view.nodes.slice(1).flatMap(({ slots }) => slots));
+  }
+
+  private isUndecided({ slots, plan }: ResumedSwitch): boolean {
+    return ownsAny(this.view.nodes[0], slots) && plan.source !== plan.target && this.jobsIn(slots).length === 0;
+  }
+
+  /** Returns the reply: RESP in latin1. */
+  async answer(request: MigrationRequest): Promise<string> {
+    try {
+      if (request.type === 'list') return this.list(request.resp);
+      if (request.type === 'outcome') return await this.outcome(request.plan);
+      if (request.type === 'migrate') await this.migrate(request.orders);
+      else if (request.type === 'cancel') await this.cancel();
+      else if (request.type === 'begin') await this.beginImport(request.plan, request.client);
+      else await this.continueImport(request);
+      return OK;
+    } catch (error) {
+      if (!(error instanceof MigrationError)) throw error;
+      return `-ERR ${error.message.replace(/[\r\n]/g, ' ')}\r\n`;
+    }
+  }
+
+  private start(job: MigrationJob): void {
+    const ended = job.run().then(() => {
+      this.running.delete(job);
+      this.finished.unshift(job.report());
+      this.trimLog();
+    });
+    this.running.set(job, ended);
+    this.acceptor.host.watch(ended);
+  }
+
+  private trimLog(): void {
+    this.finished.splice(this.acceptor.settings.number('cluster-slot-migration-log-max-len'));
+  }
+
+  private list(resp: 2 | 3): string {
+    this.trimLog();
+    const reports = [...Array.from(this.running.keys(), (job) => job.report()).reverse(), ...this.finished];
+    const reply = new ReplyWriter();
+    reply.resp = resp;
+    reply.array(reports.length);
+    for (const fields of reports.map(Object.entries)) {
+      reply.map(fields.length);
+      for (const word of fields.flat()) {
+        if (typeof word === 'number') reply.integer(word);
+        else reply.bulkText(word);
+      }
+    }
+    return reply.buf.toString('latin1', 0, reply.pos);
+  }
+
+  private jobsIn(slots: SlotRange[]): MigrationJob[] {
+    return [...this.running.keys()].filter((job) => intersect(job.slots, slots).length > 0);
+  }
+
+  private async awaitEnds(jobs: readonly MigrationJob[]): Promise<void> {
+    await Promise.all([this.swept, ...jobs.map((job) => this.running.get(job))]);
+  }
+
+  private checkRole(): void {
+    refuseIf(!this.isMaster, 'Slot migration can only be used on primary nodes.');
+    refuseIf(this.view.importing.length > 0, 'Slots are being manually imported');
+    refuseIf(this.view.migrating.length > 0, 'Slots are being manually migrated');
+  }
+
+  // ---- the source
+
+  /** Starts all orders, or none. */
+  private async migrate(orders: readonly MigrationOrder[]): Promise<void> {
+    // clients see the new owner a moment before its import ends
+    const jobs = this.jobsIn(normalize(orders.flatMap(({ slots }) => slots)));
+    await this.awaitEnds(jobs.filter((job) => job instanceof SlotImport && !job.canStop));
+    this.checkRole();
+    for (const { slots, target } of orders) {
+      this.checkSlots(normalize(slots));
+      this.checkTarget(target);
+    }
+    const source = this.view.nodes[0].id;
+    for (const order of orders)
+      this.start(new SlotExport(this.acceptor, { ...order, source, name: randomHex(NAME_BYTES) }));
+  }
+
+  private checkSlots(slots: SlotRange[]): void {
+    const { nodes } = this.view;
+    const [unserved] = nodes.reduce((rest, node) => subtract(rest, node.slots), slots);
+    if (unserved !== undefined) throw new MigrationError(`Slot ${unserved[0]} has no node served.`);
+    refuseIf(!nodes.some((node) => ownsAll(node, slots)), 'Requested slots span multiple shards');
+    refuseIf(!ownsAll(nodes[0], slots), 'Slots are not served by this node.');
+    const [job] = this.jobsIn(slots);
+    if (job !== undefined)
+      throw new MigrationError(`I am already migrating slot ${intersect(job.slots, slots)[0][0]}.`);
+  }
+
+  private checkTarget(id: string): void {
+    const target = nodeOf(this.view, id);
+    refuseIf(target === undefined, `Unknown node name: ${id}`);
+    refuseIf(target === this.view.nodes[0], 'Target node can not be this node.');
+  }
+
+  private async cancel(): Promise<void> {
+    const exports = [...this.running.keys()].filter((job) => job instanceof SlotExport);
+    refuseIf(exports.length === 0, 'No migrations ongoing');
+    const cancelled = exports.filter((job) => job.canStop);
+    for (const job of cancelled) job.cancel();
+    await this.awaitEnds(cancelled);
+  }
+
+  // ---- the target
+
+  private checkIdentity({ source, target }: MigrationPlan): void {
+    refuseIf(target !== this.view.nodes[0].id, 'Another node has the address of the target');
+    refuseIf(source === target, 'Source node is target node itself');
+  }
+
+  private async beginImport(plan: MigrationPlan, client: ImportClient): Promise<void> {
+    const slots = normalize(plan.slots);
+    this.checkIdentity(plan);
+    // a source exports a slot once at a time, so it has given up the earlier import
+    for (const job of this.jobsIn(slots)) if (job.plan.source === plan.source) job.stop('The source has begun again');
+    await this.awaitEnds(this.jobsIn(slots).filter((job) => !job.canStop));
+    this.checkRole();
+    const source = nodeOf(this.view, plan.source);
+    refuseIf(source === undefined, 'Target node does not know the source node');
+    refuseIf(!ownsAll(source, slots), 'Target node does not agree about current slot ownership');
+    refuseIf(this.jobsIn(slots).length > 0, 'Slot is already being imported on the target by a different migration');
+    const job = new SlotImport(this.acceptor, plan, client);
+    const begun = job.begin();
+    this.start(job);
+    await begun;
+  }
+
+  private importNamed(name: string): SlotImport | undefined {
+    return [...this.running.keys()].filter((job) => job instanceof SlotImport).find((job) => job.plan.name === name);
+  }
+
+  private async continueImport(step: ImportStep): Promise<void> {
+    const job = this.importNamed(step.name);
+    if (job === undefined) {
+      const report = this.finished.find((one) => one['name'] === step.name);
+      throw new MigrationError(String(report?.['message'] || 'No such import'));
+    }
+    await job.step(step);
+    if (step.type === 'end') await this.awaitEnds([job]);
+  }
+
+  /** Needs no job, because this node may have restarted. Its replica may have the slots by now. */
+  private async outcome(plan: MigrationPlan): Promise<string> {
+    this.checkIdentity(plan);
+    await this.importNamed(plan.name)?.settle();
+    const slots = normalize(plan.slots);
+    const owners = this.view.nodes.filter((node) => ownsAny(node, slots));
+    return owners.length === 0 || owners.some(({ id }) => id === plan.source) ? '+KEPT\r\n' : '+TAKEN\r\n';
+  }
+}

@@ -1,0 +1,67 @@
+/** A snapshot of some slots as RESTORE commands. The background thread walks their tables in the index by slot, and writes into a pipe. */
+import { BroadcastPipe, createPipeMemory, PIPE } from '../../../../native-free-shm/broadcast-pipe.ts';
+import { SAVE } from '../../../engine/stats/save-state.ts';
+import type { Acceptor } from '../../../server/main/acceptor.ts';
+import type { Cut } from '../../../server/persistence/snapshots.ts';
+import type { SaveResult } from '../../../server/threads/background-tasks.ts';
+import { LOADING_BITS, STATE } from '../../../storage/shard/shared-memory.ts';
+import type { SlotRange } from '../../../storage/shard/topology.ts';
+import { slotsIn } from '../bus/slot-ranges.ts';
+import { MigrationError } from './migration-job.ts';
+
+const PIPE_BYTES = 4 * 2 ** 20;
+const READER = 0;
+const REFUSING_BITS = LOADING_BITS | STATE.shuttingDown | STATE.replica;
+
+export class SlotSnapshot {
+  private readonly acceptor: Acceptor;
+  private readonly pipe: BroadcastPipe;
+  private readonly written: Promise<SaveResult>;
+  private result: SaveResult | null = null;
+
+  /** No other snapshot may be running. `atCut` runs under all latches. */
+  static async begin(acceptor: Acceptor, slots: SlotRange[], atCut: () => void): Promise<SlotSnapshot> {
+    const { access, snapshots } = acceptor;
+    const { spaces, shardOfSlot } = access;
+    const shards = [...new Set(Array.from(slotsIn(slots), (slot) => shardOfSlot[slot]))];
+    const roots: number[][] = spaces.map(() => []);
+    const noteRoots = (): boolean => {
+      if ((access.stateBits() & REFUSING_BITS) !== 0) return false;
+      for (const slot of slotsIn(slots)) roots[shardOfSlot[slot]].push(spaces[shardOfSlot[slot]].slots!.root(0, slot));
+      atCut();
+      return true;
+    };
+    const cut = await snapshots.cut(noteRoots, null, shards).catch((error: Error) => {
+      throw 'syscall' in error ? new MigrationError(`The snapshot cannot begin: ${error.message}`) : error;
+    });
+    if (cut === null) throw new MigrationError('The snapshot cannot begin: this node does not serve');
+    return new SlotSnapshot(acceptor, { ...cut, roots }, shards);
+  }
+
+  private constructor(acceptor: Acceptor, cut: Cut, shards: number[]) {
+    const { snapshots, saves, host } = (this.acceptor = acceptor);
+    const pipe = createPipeMemory(1, PIPE_BYTES);
+    this.pipe = new BroadcastPipe(pipe);
+    saves[SAVE.begunMs] = host.clock.monotonicMs();
+    const target = { shards, pipe, workers: [], dropsSlowReaders: true, asCommands: true };
+    this.written = snapshots.write(cut, [target], true).then((result) => {
+      saves[SAVE.begunMs] = 0;
+      this.result = result;
+      return result;
+    });
+  }
+
+  /** The next bytes, in `to`; there may be none yet. Null: the snapshot is complete. */
+  read(to: Buffer): Buffer | null {
+    const bytes = this.pipe.read(READER, to);
+    if (bytes === PIPE.gone) throw new MigrationError('The target is so slow that writes would wait (snapshot-memory)');
+    if (this.result?.problem) throw new MigrationError(`The snapshot is not complete: ${this.result.problem}`);
+    return bytes === PIPE.ended ? null : to.subarray(0, bytes);
+  }
+
+  /** Stops the snapshot if it still runs. Returns the memory that it has taken. */
+  async close(): Promise<number> {
+    if (this.result === null) this.acceptor.saves[SAVE.stop] = 1;
+    return (await this.written).keptBytes;
+  }
+}

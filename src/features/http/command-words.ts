@@ -1,0 +1,75 @@
+/** Commands as clients write them in JSON: arrays of strings and numbers. `{"base64":"…"}` stands for bytes that are no text. */
+import type { Command, CommandTable } from '../../engine/api/command.ts';
+import type { CommandArgument, CommandWords } from './command-frames.ts';
+
+const NO_COMMAND = 'ERR a command must be a JSON array of strings and numbers that begins with its name';
+const NO_COMMANDS = 'ERR the body must be a JSON array of commands';
+/** They do not have exactly one reply, or change the form of all replies. */
+const REFUSED: ReadonlySet<string> = new Set([
+  ...['subscribe', 'psubscribe', 'ssubscribe', 'unsubscribe', 'punsubscribe', 'sunsubscribe'],
+  ...['monitor', 'hello', 'client|reply', 'psync', 'sync', 'replconf'],
+]);
+/** Names are remembered up to this number: clients could send endless ways to write one. */
+const MOST_NAMES = 2000;
+
+/** Matches every number that a double might not give back as it was written, and some strings. */
+const INEXACT_NUMBER = /[[,]\s*(-0|-?\d{16}|-?\d{1,15}[.eE])/;
+
+/** Undefined: it is not JSON. A number in an array that might lose digits becomes the string with which it was written. */
+export function parseJson(body: Buffer): unknown {
+  try {
+    const text = body.toString();
+    // A reviver makes parsing several times slower, and most requests need none.
+    return INEXACT_NUMBER.test(text) ? JSON.parse(text, keepDigits) : JSON.parse(text);
+  } catch {
+    return undefined;
+  }
+}
+
+function keepDigits(this: unknown, _name: string, value: unknown, context?: { source: string }): unknown {
+  return typeof value === 'number' && Array.isArray(this) ? context!.source : value;
+}
+
+/** Returns the commands of a batch, or an error. */
+export function readBatch(value: unknown, table: CommandTable): CommandWords[] | string {
+  if (!Array.isArray(value) || value.length === 0) return NO_COMMANDS;
+  for (const command of value) {
+    const problem = checkWords(command) ?? findRefused(command, table);
+    if (problem !== null) return problem;
+  }
+  return value;
+}
+
+/** Returns null, or an error. Changes the array: each word becomes a CommandArgument. */
+export function checkWords(words: unknown): string | null {
+  if (!Array.isArray(words) || words.length === 0) return NO_COMMAND;
+  for (let i = 0; i < words.length; i++) {
+    const word: unknown = words[i];
+    if (typeof word === 'string' || typeof word === 'number') continue;
+    const bytes = typeof word === 'boolean' ? String(word) : readBytes(word);
+    if (bytes === null) return NO_COMMAND;
+    words[i] = bytes;
+  }
+  return null;
+}
+
+function readBytes(word: unknown): Buffer | null {
+  if (typeof word !== 'object' || word === null || !('base64' in word)) return null;
+  return typeof word.base64 === 'string' ? Buffer.from(word.base64, 'base64') : null;
+}
+
+const known = new Map<string, Command>();
+
+/** The error for a command that a request cannot run, or null. */
+export function findRefused(words: readonly CommandArgument[], table: CommandTable): string | null {
+  const name = String(words[0]);
+  let command = known.get(name) ?? null;
+  if (command === null) {
+    command = table.byName(name);
+    // the command itself will fail
+    if (command === null) return null;
+    if (known.size < MOST_NAMES) known.set(name, command);
+  }
+  const fullName = command.subcommands === null ? command.fullName : `${command.fullName}|${words[1]}`.toLowerCase();
+  return REFUSED.has(fullName) ? `ERR Command is not available: '${fullName.replace('|', ' ')}'` : null;
+}

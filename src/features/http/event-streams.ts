@@ -1,0 +1,116 @@
+/**
+ * SUBSCRIBE, PSUBSCRIBE and MONITOR as server-sent events, in Upstash's form:
+ *
+ *   data: subscribe,news,1
+ *   data: message,news,hello
+ */
+import { ReplyWriter } from '../../resp/reply-writer.ts';
+import type { ReplyTaker } from './command-connection.ts';
+import type { HttpExchange } from './http-exchange.ts';
+import { CommandError, type ReplyValue, readReplies, replyEnd } from './reply-values.ts';
+
+/** Proxies cut connections on which nothing comes. */
+const COMMENT_MS = 25_000;
+/** Replies that have waited become events in parts of about this size. */
+const PART_BYTES = 64 * 1024;
+const NEXT_LINE = Buffer.from('\ndata: ');
+const EVENT_END = Buffer.from('\n\n');
+const CR = 13;
+const LF = 10;
+const HEAD = ['Content-Type', 'text/event-stream', 'Cache-Control', 'no-cache', 'X-Accel-Buffering', 'no'];
+
+/** `/subscribe/channel/…`, `/psubscribe/pattern/…` or `/monitor`. */
+export function streamEvents(exchange: HttpExchange): void {
+  const words = exchange.pathWords();
+  if (words === null) return;
+  // clients send an empty command in the body
+  exchange.request.resume();
+  exchange.client.run([words], new EventStream(exchange));
+}
+
+class EventStream implements ReplyTaker {
+  private readonly exchange: HttpExchange;
+  private hasBegun = false;
+  /** Bytes of replies whose events wait for the client. They count for client-output-buffer-limit. */
+  private kept = 0;
+  /** Replies that came while the response was full, from `laterStart` on. As events they would take many times their size of the heap. */
+  private later = new ReplyWriter(1024);
+  private laterStart = 0;
+
+  constructor(exchange: HttpExchange) {
+    this.exchange = exchange;
+  }
+
+  onReplies(buf: Buffer, start: number, end: number): boolean {
+    if (this.kept > 0) this.later.raw(buf, start, end);
+    else if (this.write(buf, start, end)) return true;
+    this.kept += end - start;
+    return false;
+  }
+
+  /** Returns false if the response is full; `continue` is called when it has room again. */
+  private write(buf: Buffer, start: number, end: number): boolean {
+    const { response } = this.exchange;
+    const events = readReplies(buf, start, end);
+    const [first] = events;
+    if (!this.hasBegun && first instanceof CommandError) {
+      this.exchange.fail(400, first.message);
+      return true;
+    }
+    if (!this.hasBegun) this.begin();
+    if (response.write(Buffer.concat(events.map(eventBytes)))) return true;
+    response.once('drain', () => this.exchange.attempt(() => this.continue()));
+    return false;
+  }
+
+  onClosed(): void {
+    if (this.hasBegun) this.exchange.end();
+    else this.exchange.fail(500, 'ERR the server has closed the connection');
+  }
+
+  private begin(): void {
+    const { response } = this.exchange;
+    this.hasBegun = true;
+    response.writeHead(200, HEAD);
+    const timer = setInterval(() => response.write(':\n\n'), COMMENT_MS);
+    response.on('close', () => clearInterval(timer));
+  }
+
+  private continue(): void {
+    const { buf, pos } = this.later;
+    let stillKept = 0;
+    while (this.laterStart < pos && stillKept === 0) {
+      const start = this.laterStart;
+      while (this.laterStart < Math.min(pos, start + PART_BYTES)) this.laterStart = replyEnd(buf, this.laterStart);
+      if (!this.write(buf, start, this.laterStart)) stillKept = pos - start;
+    }
+    if (this.laterStart > pos / 2) {
+      this.later = new ReplyWriter(1024);
+      this.later.raw(buf, this.laterStart, pos);
+      this.laterStart = 0;
+    }
+    const taken = this.kept - stillKept;
+    this.kept = stillKept;
+    this.exchange.client.taken(taken);
+  }
+}
+
+/** A line end in a message begins another line with `data:`, as the format demands. */
+function eventBytes(reply: ReplyValue): Buffer {
+  const text = reply === 'OK' ? '"OK"' : Array.isArray(reply) ? reply.join(',') : String(reply);
+  const bytes = Buffer.from(text);
+  // This works on bytes, because replacing millions of line ends in a string would fill the heap.
+  const event = new ReplyWriter(bytes.length + 2 * NEXT_LINE.length);
+  event.raw(NEXT_LINE, 1, NEXT_LINE.length);
+  let start = 0;
+  for (let i = 0; i < bytes.length; i++) {
+    if (bytes[i] !== CR && bytes[i] !== LF) continue;
+    event.raw(bytes, start, i);
+    event.raw(NEXT_LINE, 0, NEXT_LINE.length);
+    if (bytes[i] === CR && bytes[i + 1] === LF) i++;
+    start = i + 1;
+  }
+  event.raw(bytes, start, bytes.length);
+  event.raw(EVENT_END, 0, EVENT_END.length);
+  return event.buf.subarray(0, event.pos);
+}

@@ -1,0 +1,56 @@
+/** What the HTTP port answers. A path whose first word is not in the table is a command, as in Upstash's REST interface. */
+
+import { streamEvents } from './event-streams.ts';
+import { answerLiveness, answerReadiness } from './health-checks.ts';
+import type { HttpExchange } from './http-exchange.ts';
+import { answerMetrics } from './metrics.ts';
+import { runFromBody, runFromPath, runPipeline, runTransaction } from './rest-commands.ts';
+import { answerFigures } from './server-figures.ts';
+
+export interface Route {
+  readonly methods: readonly string[];
+  /**
+   * 'nobody': works without a user. 'info': needs one who may run INFO. 'metrics': the same, unless http-open-metrics is set. 'commands': runs
+   * commands, so foreign web pages must be unable to send it.
+   */
+  readonly needs: 'nobody' | 'info' | 'metrics' | 'commands';
+  /** Answers by `exchange.send` or one of its relatives. A rejected promise becomes status 500. */
+  readonly answer: (exchange: HttpExchange) => void | Promise<void>;
+}
+
+const READ = ['GET', 'HEAD'];
+const WRITE = ['POST', 'PUT'];
+const RUN = [...READ, ...WRITE];
+
+const COMMAND: Route = { methods: RUN, needs: 'commands', answer: runFromPath };
+
+const STREAM: Route = { methods: RUN, needs: 'commands', answer: streamEvents };
+
+/** By the first word of the path. */
+const ROUTES: ReadonlyMap<string, Route> = new Map<string, Route>([
+  ['healthz', { methods: READ, needs: 'nobody', answer: answerLiveness }],
+  ['readyz', { methods: READ, needs: 'nobody', answer: answerReadiness }],
+  ['', { methods: WRITE, needs: 'commands', answer: runFromBody }],
+  ['pipeline', { methods: WRITE, needs: 'commands', answer: runPipeline }],
+  ['multi-exec', { methods: WRITE, needs: 'commands', answer: runTransaction }],
+  ['dashboard', { methods: READ, needs: 'nobody', answer: answerDashboard }],
+  ...['subscribe', 'psubscribe', 'monitor'].map((name) => [name, STREAM] as const),
+  ['metrics', { methods: READ, needs: 'metrics', answer: answerMetrics }],
+  ['figures', { methods: READ, needs: 'info', answer: answerFigures }],
+]);
+
+const HOME: Route = { methods: READ, needs: 'nobody', answer: (exchange) => exchange.redirect('/dashboard/') };
+
+/** The files of the dashboard. They contain no data: its commands name a user. */
+async function answerDashboard(exchange: HttpExchange): Promise<void> {
+  const { request, response } = exchange;
+  response.on('close', () => exchange.end());
+  const { serveDashboard } = await import('./dashboard/serve-dashboard.ts');
+  await serveDashboard(request, response);
+}
+
+export function findRoute(method: string, path: string): Route {
+  if (path === '/' && READ.includes(method)) return HOME;
+  const slash = path.indexOf('/', 1);
+  return ROUTES.get(slash < 0 ? path.slice(1) : path.slice(1, slash)) ?? COMMAND;
+}

@@ -1,0 +1,36 @@
+/** Gives HTTP connections to the worker's HTTP server, which is only loaded if there is an HTTP port. */
+import type { Socket } from 'node:net';
+import type { HttpWorker } from './command-connection.ts';
+import type { HttpPort } from './http-port.ts';
+
+export interface HttpSocketsParts extends HttpWorker {
+  /** Called when a connection has ended. */
+  finished: () => void;
+}
+
+export class HttpSockets {
+  private readonly parts: HttpSocketsParts;
+  private port: Promise<HttpPort> | null = null;
+
+  constructor(parts: HttpSocketsParts) {
+    this.parts = parts;
+  }
+
+  /** Loads the server, so that the first connection finds it. That takes time in which the thread does nothing else. */
+  load(): Promise<HttpPort> {
+    this.port ??= import('./http-port.ts').then(({ HttpPort }) => new HttpPort(this.parts));
+    return this.port;
+  }
+
+  /** Takes over a new, paused socket. */
+  adopt(socket: Socket): void {
+    socket.on('error', () => socket.destroy());
+    socket.on('close', () => this.parts.finished());
+    this.load().then((port) => port.adopt(socket));
+  }
+
+  /** Ends all connections. */
+  close(): void {
+    this.port?.then((port) => port.close());
+  }
+}

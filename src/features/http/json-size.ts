@@ -1,0 +1,29 @@
+/** Estimates what a JSON text takes of the heap before it is parsed: `[[],[],…]` needs twenty times its length. */
+import { HEAP_SHARE } from '../../../native-free-shm/heap-budget.ts';
+
+const QUOTE = 34;
+const COMMA = 44;
+const COLON = 58;
+const OPEN_ARRAY = 91;
+const BACKSLASH = 92;
+const OPEN_OBJECT = 123;
+
+/** The text and its strings are both on the heap. */
+const BYTES_PER_BYTE = 2;
+const VALUE_BYTES = 32;
+const CONTAINER_BYTES = 96;
+
+/** True if the parsed body fits into the share of the heap that one request may use. */
+export function jsonFitsHeap(body: Buffer): boolean {
+  if (body.length * (BYTES_PER_BYTE + CONTAINER_BYTES) <= HEAP_SHARE.request) return true;
+  let bytes = body.length * BYTES_PER_BYTE;
+  let isInString = false;
+  for (let i = 0; i < body.length; i++) {
+    const byte = body[i];
+    if (byte === QUOTE) isInString = !isInString;
+    else if (isInString) i += +(byte === BACKSLASH);
+    else if (byte === COMMA) bytes += VALUE_BYTES;
+    else if (byte === OPEN_ARRAY || byte === OPEN_OBJECT || byte === COLON) bytes += CONTAINER_BYTES;
+  }
+  return bytes <= HEAP_SHARE.request;
+}

@@ -1,0 +1,67 @@
+/** `/figures`: what INFO does not tell, for the dashboard. All counts begin with the process, so that readers can build differences. */
+
+import type { ServerContext } from '../../engine/api/session.ts';
+import { unixMsOf } from '../../engine/stats/info-source.ts';
+import type { HttpExchange } from './http-exchange.ts';
+
+export function answerFigures(exchange: HttpExchange): void {
+  exchange.sendJson(200, JSON.stringify(serverFigures(exchange.client.server)));
+}
+
+function serverFigures(server: ServerContext): object {
+  const { latencyHistograms, commandStats } = server;
+  const called = server.commands.byId.filter(({ id }) => commandStats.figures(id).calls > 0);
+  // the dashboard itself asks for INFO each second: an idle server would seem to be slow
+  const timed = called.filter(({ fullName }) => fullName !== 'info').map(({ id }) => id);
+  return {
+    ...{ timeMs: server.nowMs(), startedMs: unixMsOf(server, server.startedMs), runId: server.runId },
+    // upper limit of each step of time in microseconds, and the calls of all commands in it, but INFO
+    latency: latencyHistograms.distribution(timed),
+    workers: workerFigures(server),
+    shards: Array.from(server.spaces.keys(), (shard) => shardFigures(server, shard)),
+  };
+}
+
+export interface WorkerFigures {
+  /** Time in which its event loop was not idle. */
+  busyMs: number;
+  commands: number;
+  clients: number;
+}
+
+export function workerFigures({ counters, clients, owners }: ServerContext): WorkerFigures[] {
+  const [commands, busyMs] = [counters.perThread('commandsProcessed'), counters.perThread('busyMs')];
+  return Array.from({ length: Math.max(...owners.running()) + 1 }, (_, worker) => ({
+    ...{ busyMs: busyMs[worker], commands: commands[worker], clients: clients.countOf(worker) },
+  }));
+}
+
+export interface ShardFigures {
+  keys: number;
+  bytes: number;
+  latchWaits: number;
+  /** An estimate. */
+  busyMicros: number;
+  /** Bytes of the journal: published, in the file, on stable storage. */
+  journalHead: number;
+  journalWritten: number;
+  journalDurable: number;
+  fileBytes: number;
+}
+
+export function shardFigures(server: ServerContext, shard: number): ShardFigures {
+  const space = server.spaces[shard];
+  const journal = server.journals[shard];
+  let keys = 0;
+  for (let db = 0; db < server.databases; db++) keys += space.count(db);
+  return {
+    ...{
+      keys,
+      bytes: space.arena.liveBytes(),
+      latchWaits: server.latchWaits(shard),
+      busyMicros: server.shardLoads.busyMicros(shard),
+    },
+    ...{ journalHead: journal.head(), journalWritten: journal.written(), journalDurable: journal.durable() },
+    fileBytes: journal.fileBytes(),
+  };
+}

@@ -1,0 +1,109 @@
+/**
+ * The DUMP payload of a key. A large value is read in steps, as a reader of block versions: its lock stops clients, but not expiry, eviction
+ * or a load.
+ */
+import { VersionView } from '../../../native-free-shm/block-versions.ts';
+import { snapshotMemoryBound } from '../../../native-free-shm/snapshot-memory-gauge.ts';
+import type { WorkerThread } from '../../server/worker/worker-thread.ts';
+import { MAX_LATCHED_COPY_BYTES, TYPE_STRING } from '../../storage/keyspace/entry.ts';
+import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
+import { PAYLOAD_TAIL_BYTES, payloadOf } from '../../storage/keyspace/rdb-payload.ts';
+import { RDB_VERSION } from '../../storage/keyspace/rdb-types.ts';
+import { RdbValueWriter } from '../../storage/keyspace/rdb-value-writer.ts';
+import type { ShardVersions } from '../../storage/shard/shard-versions.ts';
+import { Crc64 } from '../../storage/types/crc64.ts';
+import { RdbWriter } from '../../storage/types/rdb-writer.ts';
+
+const SIZE_SAMPLES = 16;
+const STEP_BYTES = 16 * 1024;
+const ELEMENTS_PER_CHECK = 16;
+
+export interface KeyDump {
+  payload: Buffer[];
+  /** Unix ms, or NO_DEADLINE. */
+  deadline: number;
+}
+
+export function findKey(ks: Keyspace, db: number, key: Buffer): number {
+  return ks.find(db, ks.hasher.hash(key, 0, key.length), key, 0, key.length);
+}
+
+/** Null: the key is gone. */
+export async function dumpKey(worker: WorkerThread, db: number, key: Buffer, inSteps = true): Promise<KeyDump | null> {
+  const { access, settings, shardSteps } = worker;
+  const shard = worker.executor.ctx.shardOfKey(key, 0, key.length);
+  const versions = access.versions[shard];
+  const dump = await shardSteps.read(shard, (ks): KeyDump | null => {
+    const h = findKey(ks, db, key);
+    if (h === 0) return null;
+    if (inSteps && ks.memoryOf(h, SIZE_SAMPLES) > MAX_LATCHED_COPY_BYTES && versions.blocks.hasRoom())
+      return new LargeDump(versions, h, snapshotMemoryBound(settings.number('snapshot-memory'), access.liveBytes()));
+    const { buf, pos } = payloadOf(ks, h, true);
+    return { payload: [Buffer.from(buf.subarray(0, pos))], deadline: ks.deadlineOf(h) };
+  });
+  if (!(dump instanceof LargeDump)) return dump;
+  while (await shardSteps.read(shard, () => dump.step()));
+  // writes to other keys have used up snapshot-memory, and would do so again
+  return dump.isComplete ? dump : dumpKey(worker, db, key, false);
+}
+
+/** Used under the latch. */
+class LargeDump implements KeyDump {
+  readonly payload: Buffer[] = [];
+  readonly deadline: number;
+  isComplete = false;
+  private readonly versions: ShardVersions;
+  private readonly epoch: number;
+  private readonly reader: number;
+  private readonly entry: number;
+  private readonly writer: RdbValueWriter;
+  private readonly out = new RdbWriter();
+  private readonly crc = new Crc64();
+  private stringPos = 0;
+
+  constructor(versions: ShardVersions, entry: number, limitBytes: number) {
+    this.versions = versions;
+    this.entry = entry;
+    this.epoch = versions.lastEpoch + 1;
+    this.reader = versions.beginSnapshot(this.epoch, limitBytes);
+    const writer = (this.writer = new RdbValueWriter(new VersionView(versions.blocks, this.epoch), this.out));
+    writer.entry(entry);
+    this.deadline = writer.deadline;
+    this.out.byte(writer.rdbType());
+    if (writer.type === TYPE_STRING) this.out.length(writer.word);
+    else writer.begin();
+  }
+
+  /** True: there is more to do. */
+  step(): boolean {
+    const { out, crc } = this;
+    if (this.versions.blocks.hasEnded(this.epoch)) return false;
+    const hasMore = this.writer.type === TYPE_STRING ? this.writeString() : this.writeElements();
+    crc.update(out.buf, 0, out.pos);
+    this.payload.push(Buffer.from(out.buf.subarray(0, out.pos)));
+    out.clear();
+    if (hasMore) return true;
+    const tail = Buffer.alloc(PAYLOAD_TAIL_BYTES);
+    const checksumAt = tail.writeUInt16LE(RDB_VERSION);
+    crc.update(tail, 0, checksumAt);
+    crc.writeTo(tail, checksumAt);
+    this.payload.push(tail);
+    this.versions.blocks.end(this.reader);
+    this.isComplete = true;
+    return false;
+  }
+
+  private writeElements(): boolean {
+    while (this.writer.step(ELEMENTS_PER_CHECK)) if (this.out.pos >= STEP_BYTES) return true;
+    return false;
+  }
+
+  private writeString(): boolean {
+    this.writer.entry(this.entry);
+    const bytes = this.writer.stringBytes();
+    const start = this.stringPos;
+    this.stringPos = Math.min(start + MAX_LATCHED_COPY_BYTES, bytes.length);
+    this.out.raw(bytes, start, this.stringPos);
+    return this.stringPos < bytes.length;
+  }
+}

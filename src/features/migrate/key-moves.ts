@@ -1,0 +1,114 @@
+/** The MIGRATE commands of one worker's clients: their locks and their replies. */
+import type { Command } from '../../engine/api/command.ts';
+import type { CommandContext } from '../../engine/api/command-context.ts';
+import type { Session } from '../../engine/api/session.ts';
+import type { WorkerThread } from '../../server/worker/worker-thread.ts';
+import { INTEREST } from '../../storage/shard/shared-memory.ts';
+import type { KeyMoveOrder, KeyMover } from './key-move.ts';
+import { KeyTransfer } from './key-transfer.ts';
+import { LinkCache } from './link-cache.ts';
+
+interface Move {
+  session: Session;
+  command: Command;
+  transfer: KeyTransfer;
+  /** By shard. */
+  locks: Map<number, number[]>;
+  /** EXEC has counted the command, and has left a gap for its reply. */
+  isInExec: boolean;
+  isAnswered: boolean;
+}
+
+const LOCKS_PER_STEP = 1024;
+
+export class KeyMoves implements KeyMover {
+  private readonly worker: WorkerThread;
+  private readonly links: LinkCache;
+  /** The last move of each client that has one. Those of one EXEC run in their order. */
+  private readonly last = new Map<Session, Promise<void>>();
+  private readonly transfers = new Set<KeyTransfer>();
+
+  constructor(worker: WorkerThread) {
+    this.worker = worker;
+    this.links = new LinkCache(worker);
+  }
+
+  get isIdle(): boolean {
+    return this.last.size === 0;
+  }
+
+  /** Its changes pass the locks. So the moves under way must keep their keys, also if this server is promoted again. */
+  noteNewMaster(): void {
+    for (const transfer of this.transfers) transfer.hasNewMaster = true;
+  }
+
+  begin(ctx: CommandContext, command: Command, order: KeyMoveOrder): boolean {
+    const { worker, last } = this;
+    const locks = this.lock(ctx, order.keys);
+    if (locks === null) return false;
+    // for the next commands of an EXEC
+    ctx.listening |= INTEREST.locks;
+    const session = ctx.session!;
+    const isInExec = session.isExecuting;
+    session.park();
+    session.isMovingKeys = !isInExec;
+    const transfer = new KeyTransfer(worker, this.links, order, ctx.db);
+    this.transfers.add(transfer);
+    const work: Promise<void> = (last.get(session) ?? Promise.resolve()).then(async () => {
+      await this.run({ session, command, transfer, locks, isInExec, isAnswered: false });
+      if (last.get(session) === work) last.delete(session);
+    });
+    last.set(session, work);
+    worker.host.watch(work);
+    return true;
+  }
+
+  /** All or none. */
+  private lock(ctx: CommandContext, keys: readonly Buffer[]): Move['locks'] | null {
+    const { interests } = this.worker.parts;
+    const locks: Move['locks'] = new Map();
+    for (const [shard, own] of Map.groupBy(keys, (key) => ctx.shardOfKey(key, 0, key.length)))
+      locks.set(
+        shard,
+        own.map((key) => interests[shard].lock(key)),
+      );
+    if ([...locks.values()].every((own) => !own.includes(0))) return locks;
+    for (const [shard, own] of locks) for (const lock of own) if (lock !== 0) interests[shard].unlock(lock);
+    return null;
+  }
+
+  private async run(move: Move): Promise<void> {
+    const { shardSteps, parts, access } = this.worker;
+    const error = await move.transfer.run((early) => this.answer(move, early));
+    this.transfers.delete(move.transfer);
+    for (const [shard, locks] of move.locks) {
+      while (locks.length > 0) {
+        await shardSteps.read(shard, () => {
+          for (const lock of locks.splice(-LOCKS_PER_STEP)) parts.interests[shard].unlock(lock);
+        });
+      }
+    }
+    access.ringWorkers();
+    this.answer(move, error);
+  }
+
+  private answer(move: Move, error: string | null): void {
+    const { session, command, transfer } = move;
+    const { executor, reply, dispatcher } = this.worker;
+    if (move.isAnswered) return;
+    move.isAnswered = true;
+    session.isMovingKeys = false;
+    if (session.peer === null) return;
+    this.worker.readClock();
+    // rule "durable before visible"
+    for (const shard of transfer.changedShards) executor.batch.touch(shard);
+    const start = reply.mark();
+    if (transfer.changedShards.size > 0 && !move.isInExec) executor.batch.noteWrite(command, start);
+    if (error === null) reply.ok();
+    else reply.error(error);
+    if (!move.isInExec) dispatcher.replies.finish(session, command, start);
+    session.spliced?.expectMigrate();
+    dispatcher.replies.complete(session, start);
+    dispatcher.publish();
+  }
+}

@@ -1,0 +1,178 @@
+/** One MIGRATE, whose keys are locked: sends them in batches, and deletes those that the target has taken. */
+
+import { KEYS_PER_STEP } from '../../server/worker/shard-steps.ts';
+import type { WorkerThread } from '../../server/worker/worker-thread.ts';
+import { NO_DEADLINE } from '../../storage/keyspace/entry.ts';
+import { GENERIC_EVENT } from '../../storage/keyspace/key-events.ts';
+import { historyKey, isHistoryKey, isSessionKey } from '../../storage/keyspace/own-keys.ts';
+import { slotOf } from '../../storage/keyspace/slot.ts';
+import { STATE, WAIT_BITS } from '../../storage/shard/shared-memory.ts';
+import { dumpKey, findKey } from './key-dump.ts';
+import type { KeyMoveOrder } from './key-move.ts';
+import type { LinkCache } from './link-cache.ts';
+import { removeStrayCopies, STRAY_PATIENCE_MS } from './stray-copies.ts';
+import { TargetError, type TargetLink, type Words } from './target-link.ts';
+
+const BATCH_BYTES = 1 << 20;
+const BATCH_KEYS = 4 * KEYS_PER_STEP;
+const DEMOTED = 'READONLY The server has become a replica, and has kept the keys';
+const SLOT_LEFT = 'ERR The slot has moved during MIGRATE, and its owner may still have the keys';
+
+const refusedBy = (line: string): string => `ERR Target instance replied with error: ${line.slice(1)}`;
+const ioError = (phase: TargetError['phase']): string =>
+  `IOERR error or timeout ${phase} to ${phase === 'connecting' ? 'the client' : 'target instance'}`;
+
+export class KeyTransfer {
+  /** Shards in which keys were deleted. */
+  readonly changedShards = new Set<number>();
+  hasNewMaster = false;
+  private readonly worker: WorkerThread;
+  private readonly links: LinkCache;
+  private readonly order: KeyMoveOrder;
+  private readonly db: number;
+  private readonly isCluster: boolean;
+  private readonly wasReplica: boolean;
+  /** The first error. */
+  private error: string | null = null;
+  private nextKey = 0;
+  /** Keys that were sent, and whose replies have not come in time. */
+  private doubtful: Buffer[] = [];
+
+  /** `db`: at this server. */
+  constructor(worker: WorkerThread, links: LinkCache, order: KeyMoveOrder, db: number) {
+    this.worker = worker;
+    this.links = links;
+    this.order = order;
+    this.db = db;
+    this.isCluster = worker.access.slotTable !== null;
+    this.wasReplica = this.isReplica;
+  }
+
+  private get isReplica(): boolean {
+    return (this.worker.access.stateBits() & STATE.replica) !== 0;
+  }
+
+  /** The role changes before this worker hears of the new master. */
+  private get isDemoted(): boolean {
+    return this.hasNewMaster || (this.isReplica && !this.wasReplica);
+  }
+
+  /** This node owns the slot of the keys, and sends clients to the target for keys that it lacks. */
+  private readonly isMigrating = (): boolean => {
+    const [key] = this.order.keys;
+    const own = slotOf(key, 0, key.length);
+    return this.worker.access.slotTable?.layout()?.migrating.some(([slot]) => slot === own) === true;
+  };
+
+  /** Returns the error for the client, or null. Calls `failEarly` if the client should not wait for the end. */
+  async run(failEarly: (error: string) => void): Promise<string | null> {
+    const { links, order, worker } = this;
+    try {
+      const link = await links.open(order);
+      if (typeof link === 'string') return refusedBy(link);
+      await this.sendAll(link, failEarly).finally(() => links.giveBack(order, link));
+    } catch (error) {
+      if (!(error instanceof TargetError)) throw error;
+      this.error ??= ioError(error.phase);
+    }
+    if (this.doubtful.length > 0 && !order.copies && this.isMigrating()) {
+      failEarly(this.error!);
+      const problem = await removeStrayCopies(links, order, this.doubtful, this.isMigrating);
+      if (problem !== null)
+        worker.control.logAt(
+          'warning',
+          `MIGRATE has failed, and ${order.host}:${order.port} may keep copies of ${this.doubtful.length} keys: ${problem}`,
+        );
+    }
+    return this.error;
+  }
+
+  private async sendAll(link: TargetLink, failEarly: (error: string) => void): Promise<void> {
+    const { order } = this;
+    let isLate = false;
+    // a slow target may still create the keys, and they can be removed only after that
+    const waitLonger = (): void => {
+      isLate = true;
+      link.timeoutMs = STRAY_PATIENCE_MS;
+      failEarly((this.error ??= ioError(link.phase)));
+    };
+    while (this.nextKey < order.keys.length) {
+      const batch = await this.nextBatch();
+      const keys = (this.doubtful = [...batch.keys()]);
+      link.onSilence = !order.copies && this.isMigrating() ? waitLonger : null;
+      const lines = await link.pipeline([...batch.values()]);
+      link.onSilence = null;
+      this.doubtful = isLate ? keys.filter((_, i) => lines[i] === '+OK') : [];
+      if (isLate) return;
+      const taken = keys.filter((key, i) => this.isTaken(key, lines[i]));
+      if (!order.copies) await this.delete(taken);
+    }
+  }
+
+  /** The commands for the next keys. */
+  private async nextBatch(): Promise<Map<Buffer, Words>> {
+    const { order, worker } = this;
+    const batch = new Map<Buffer, Words>();
+    for (let bytes = 0; this.nextKey < order.keys.length && bytes < BATCH_BYTES && batch.size < BATCH_KEYS; ) {
+      const at = this.nextKey++;
+      const key = order.keys[at];
+      const dump = await dumpKey(worker, this.db, key);
+      const nowMs = worker.host.clock.wallMs();
+      if (dump === null || (dump.deadline !== NO_DEADLINE && dump.deadline <= nowMs)) continue;
+      // the clock of the target may differ
+      const ttl = dump.deadline === NO_DEADLINE ? 0 : dump.deadline - nowMs;
+      const options = order.replaces || this.followsItsKey(at) ? ['REPLACE'] : [];
+      batch.set(key, [this.isCluster ? 'RESTORE-ASKING' : 'RESTORE', key, ttl, dump.payload, ...options]);
+      for (const piece of dump.payload) bytes += piece.length;
+    }
+    return batch;
+  }
+
+  /** The arrival of a key begins a history at the target. The real one replaces it. */
+  private followsItsKey(at: number): boolean {
+    const { keys } = this.order;
+    if (!this.isCluster || at === 0 || !isHistoryKey(keys[at], 0, keys[at].length)) return false;
+    return (
+      this.worker.executor.ctx.versions!.rules !== null &&
+      historyKey(keys[at - 1], 0, keys[at - 1].length).equals(keys[at])
+    );
+  }
+
+  private isTaken(key: Buffer, line: string): boolean {
+    if (line === '+OK') return true;
+    // requests that got ASK have made the target write this key by itself. It is newer, and must not stop the resharding
+    const hasHistories = this.worker.executor.ctx.versions!.rules !== null;
+    const isOwn = isSessionKey(key, 0, key.length) || (hasHistories && isHistoryKey(key, 0, key.length));
+    if (isOwn && line.startsWith('-BUSYKEY') && this.isMigrating()) return true;
+    this.error ??= refusedBy(line);
+    return false;
+  }
+
+  /** Under the latch. Once CLUSTER MIGRATESLOTS holds a slot, a deletion here may not reach the next owner. */
+  private refuseDeletion(key: Buffer): string | null {
+    if (this.isDemoted) return DEMOTED;
+    const { slots } = this.worker.server;
+    if (slots === null) return null;
+    slots.sync();
+    const slot = slotOf(key, 0, key.length);
+    return slots.held.get(slot) !== true && (slots.isMine(slot) || slots.isImporting(slot)) ? null : SLOT_LEFT;
+  }
+
+  private async delete(taken: Buffer[]): Promise<void> {
+    const { executor, shardSteps, server } = this.worker;
+    // rule "a move ends before its master"
+    const waitBits = () => (server.replication.isEnding ? STATE.snapshotFull : WAIT_BITS);
+    for (const [shard, keys] of Map.groupBy(taken, (key) => executor.ctx.shardOfKey(key, 0, key.length))) {
+      await shardSteps.delete(shard, { db: this.db, event: GENERIC_EVENT.del, waitBits }, (ks) => {
+        const refusal = this.refuseDeletion(keys[0]);
+        if (refusal !== null) {
+          this.error ??= refusal;
+          this.nextKey = this.order.keys.length;
+          return [];
+        }
+        this.changedShards.add(shard);
+        return keys.map((key) => findKey(ks, this.db, key)).filter((h) => h !== 0);
+      });
+    }
+  }
+}

@@ -1,0 +1,69 @@
+/** The idle links of one worker. A MIGRATE has its link to itself. */
+import { COUNTER } from '../../engine/stats/server-counters.ts';
+import type { Timer } from '../../env/host.ts';
+import type { WorkerThread } from '../../server/worker/worker-thread.ts';
+import type { KeyMoveOrder } from './key-move.ts';
+import { TargetError, TargetLink } from './target-link.ts';
+
+const MOST_IDLE_LINKS = 64;
+const IDLE_MS = 10_000;
+
+/** A client without the password must not get a link that another one has authenticated. */
+const nameOf = ({ host, port, credentials }: KeyMoveOrder): string => JSON.stringify([host, port, credentials]);
+
+export class LinkCache {
+  private readonly worker: WorkerThread;
+  private readonly idle = new Map<string, { link: TargetLink; timer: Timer }>();
+  private readonly busy = new Set<TargetLink>();
+
+  constructor(worker: WorkerThread) {
+    this.worker = worker;
+    worker.host.atExit(() => {
+      for (const name of this.idle.keys()) this.takeIdle(name)!.close();
+      for (const link of this.busy) link.close();
+    });
+  }
+
+  /**
+   * A link that has just answered AUTH and SELECT, or the target's error line. So no key goes to the wrong database, or into a dead
+   * connection. Rejects with TargetError.
+   */
+  async open(order: KeyMoveOrder): Promise<TargetLink | string> {
+    const { host, port, db, credentials, timeoutMs } = order;
+    const cached = this.takeIdle(nameOf(order));
+    const link = cached ?? new TargetLink(this.worker, host, port, timeoutMs);
+    link.timeoutMs = timeoutMs;
+    this.busy.add(link);
+    try {
+      const auth = credentials.length === 0 ? [] : [['AUTH', ...credentials]];
+      const refusal = (await link.pipeline([...auth, ['SELECT', db]])).find((line) => line !== '+OK');
+      if (refusal === undefined) return link;
+      this.busy.delete(link);
+      link.close();
+      return refusal;
+    } catch (error) {
+      this.busy.delete(link);
+      if (cached !== null && error instanceof TargetError && !error.isTimeout) return this.open(order);
+      throw error;
+    }
+  }
+
+  giveBack(order: KeyMoveOrder, link: TargetLink): void {
+    const { idle, worker } = this;
+    const name = nameOf(order);
+    this.busy.delete(link);
+    if (link.error !== null || idle.has(name) || idle.size === MOST_IDLE_LINKS) return link.close();
+    const timer = worker.host.after(IDLE_MS, () => this.takeIdle(name)!.close());
+    timer.unref();
+    idle.set(name, { link, timer });
+    worker.counters[COUNTER.cachedLinks] = idle.size;
+  }
+
+  private takeIdle(name: string): TargetLink | null {
+    const found = this.idle.get(name);
+    found?.timer.close();
+    this.idle.delete(name);
+    this.worker.counters[COUNTER.cachedLinks] = this.idle.size;
+    return found?.link ?? null;
+  }
+}

@@ -1,0 +1,90 @@
+/** MIGRATE: checks the arguments and finds the keys. src/features/migrate moves them. */
+
+import { HEAP_SHARE } from '../../../native-free-shm/heap-budget.ts';
+import type { CommandContext } from '../../engine/api/command-context.ts';
+import { ERR } from '../../engine/api/errors.ts';
+import { mayRun } from '../../engine/api/permission.ts';
+import { Args } from '../../resp/args.ts';
+import { parseLong } from '../../resp/numbers.ts';
+import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import { historyKey, keyOfHistory } from '../../storage/keyspace/own-keys.ts';
+import type { KeyMoveOrder } from './key-move.ts';
+
+const ONLY_KEY = 3;
+const FIRST_OPTION = 6;
+const DEFAULT_TIMEOUT_MS = 1000;
+/** Each key becomes a string and a buffer, which take about this much of the heap besides its bytes. */
+const KEY_HEAP_BYTES = 256;
+const TOO_MANY_KEYS = 'OOM the keys need more memory than the heap limit allows';
+const KEY_BESIDE_KEYS = 'ERR When using MIGRATE KEYS option, the key argument must be set to the empty string';
+
+/** The number of arguments that belong to option `at`. */
+function valuesOf(args: Args, at: number): number {
+  return args.equalsIgnoreCase(at, 'auth') ? 1 : args.equalsIgnoreCase(at, 'auth2') ? 2 : 0;
+}
+
+/** CommandSpec.findKeys. A password may be the word KEYS. */
+export function migratedKeys(args: Args, out: Int32Array): number {
+  for (let at = FIRST_OPTION; at < args.count; at += 1 + valuesOf(args, at)) {
+    if (!args.equalsIgnoreCase(at, 'keys')) continue;
+    const count = args.length(ONLY_KEY) === 0 ? args.count - at - 1 : 0;
+    for (let i = 0; i < count; i++) out[i] = at + 1 + i;
+    return count;
+  }
+  out[0] = ONLY_KEY;
+  return 1;
+}
+
+function readOrder(args: Args): Omit<KeyMoveOrder, 'keys'> | string {
+  const options = { copies: false, replaces: false, credentials: [] as string[] };
+  let at = FIRST_OPTION;
+  for (; at < args.count && !args.equalsIgnoreCase(at, 'keys'); at++) {
+    const length = valuesOf(args, at);
+    if (args.equalsIgnoreCase(at, 'copy')) options.copies = true;
+    else if (args.equalsIgnoreCase(at, 'replace')) options.replaces = true;
+    else if (length === 0 || at + length >= args.count) return ERR.SYNTAX;
+    else options.credentials = Array.from({ length }, () => args.text(++at));
+  }
+  if (at < args.count && args.length(ONLY_KEY) > 0) return KEY_BESIDE_KEYS;
+  const [port, db, timeoutMs] = [2, 4, 5].map((arg) => parseLong(args.buf, args.starts[arg], args.ends[arg]));
+  if (Number.isNaN(db) || Number.isNaN(timeoutMs)) return ERR.NOT_INTEGER;
+  return { ...options, host: args.text(1), port, db, timeoutMs: timeoutMs > 0 ? timeoutMs : DEFAULT_TIMEOUT_MS };
+}
+
+/** These must have their reply before they release their latches. */
+function refusalOf(ctx: CommandContext): string | null {
+  if (ctx.inScript) return 'ERR MIGRATE is not allowed from scripts';
+  if (ctx.raft !== null) return 'ERR MIGRATE is not allowed with Raft. Use DUMP and RESTORE';
+  if (ctx.isRecord || !ctx.session?.server.keyMover) return 'ERR Only clients can send MIGRATE';
+  return ctx.session.hasMode ? 'ERR MIGRATE is not allowed with CLIENT ONCE or CLIENT SNAPSHOT' : null;
+}
+
+export function migrate(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
+  const order = readOrder(args);
+  if (typeof order === 'string') return reply.error(order);
+  const places = new Int32Array(args.count);
+  const found = places.subarray(0, migratedKeys(args, places)).filter((arg) => ctx.findRead(arg) !== 0);
+  if (found.length === 0) return reply.simple('NOKEY');
+  const refusal = refusalOf(ctx);
+  if (refusal !== null) return reply.error(refusal);
+  if (found.reduce((sum, arg) => sum + args.length(arg) + KEY_HEAP_BYTES, 0) > HEAP_SHARE.request)
+    return reply.error(TOO_MANY_KEYS);
+  const names = Array.from(found, (arg) => args.text(arg));
+  const hasHistories = ctx.ks.slots !== null && ctx.versions!.rules !== null;
+  const all = new Set(hasHistories ? names.flatMap((name) => withHistory(ctx, name)) : names);
+  const keys = Array.from(all, (name) => Buffer.from(name, 'latin1'));
+  const { keyMover, commands } = ctx.session!.server;
+  if (!keyMover!.begin(ctx, commands.lookupOwn(args)!, { ...order, keys })) reply.error(ERR.OOM);
+}
+
+/** In a cluster a key and its history move together, the key first. Apart, each node would have half a history. */
+function withHistory(ctx: CommandContext, name: string): string[] {
+  const key = Buffer.from(keyOfHistory(name) ?? name, 'latin1');
+  const ks = ctx.spaceOf(ctx.shardOfKey(key, 0, key.length));
+  const { user, server } = ctx.session!;
+  const command = server.commands.lookupOwn(ctx.args)!;
+  return [key, historyKey(key, 0, key.length)]
+    .filter((one) => ks.find(ctx.db, ks.hasher.hash(one, 0, one.length), one, 0, one.length) !== 0)
+    .map((one) => one.toString('latin1'))
+    .filter((one) => mayRun(user, command, Args.of('migrate', ctx.args.text(1), '', one, '', '')));
+}

@@ -1,0 +1,182 @@
+/** A connection to the client port of a server that gets keys. It carries commands whose replies are one line, or an array of one such reply. */
+import net from 'node:net';
+import type { SettingsStore } from '../../config/settings-store.ts';
+import type { Host, Timer } from '../../env/host.ts';
+import { outgoingAddress } from '../../server/net/outgoing-address.ts';
+import { tlsLibrary } from '../../server/net/tls-library.ts';
+import { readClientMaterial } from '../../server/net/tls-material.ts';
+
+/** Texts are latin1. An array is one argument in pieces. */
+export type Words = readonly (string | number | Buffer | Buffer[])[];
+
+/** One write encrypts no more, and the timeout starts again after each. */
+const WRITE_BYTES = 256 * 1024;
+/** Shorter buffers are copied, and share a write. */
+const SHORT_BYTES = 16 * 1024;
+const MAX_LINE_BYTES = 64 * 1024;
+const MAX_TIMER_MS = 2 ** 31 - 1;
+const KEEP_ALIVE_MS = 5000;
+
+export class TargetError extends Error {
+  readonly phase: 'connecting' | 'writing' | 'reading';
+  readonly isTimeout: boolean;
+
+  constructor(message: string, phase: TargetError['phase'], isTimeout: boolean) {
+    super(message);
+    this.phase = phase;
+    this.isTimeout = isTimeout;
+  }
+}
+
+interface Request {
+  count: number;
+  lines: string[];
+  resolve(lines: string[]): void;
+  reject(error: TargetError): void;
+}
+
+export class TargetLink {
+  /** The link fails if it waits this long for a reply and no bytes move. */
+  timeoutMs: number;
+  /** Why the link has ended; null: it is open. */
+  error: TargetError | null = null;
+  /** If set, the next timeout calls it instead, and the link waits once more. */
+  onSilence: (() => void) | null = null;
+  private readonly host: Host;
+  private socket: net.Socket | null = null;
+  private timer: Timer | null = null;
+  private isConnected = false;
+  private isWriting = false;
+  private readonly unsent: Buffer[] = [];
+  private readonly requests: Request[] = [];
+  private partialLine = '';
+
+  /** Uses TLS if `tls-cluster` is set. */
+  constructor(thread: { host: Host; settings: SettingsStore }, name: string, port: number, timeoutMs: number) {
+    const { host, settings } = thread;
+    this.host = host;
+    this.timeoutMs = timeoutMs;
+    const address = outgoingAddress(settings, name, port);
+    const onConnect = host.guard(() => {
+      this.isConnected = true;
+      this.writeNext();
+    }, undefined);
+    try {
+      // as for replicas, the authority counts, not the name in the certificate
+      const tls = settings.flag('tls-cluster') && {
+        ...readClientMaterial(settings),
+        checkServerIdentity: () => undefined,
+      };
+      this.socket = tls ? tlsLibrary().connect({ ...address, ...tls }, onConnect) : net.connect(address, onConnect);
+    } catch (error) {
+      this.fail((error as Error).message);
+      return;
+    }
+    const onData = host.guard((bytes: Buffer) => this.onData(bytes), undefined);
+    const onError = host.guard((error: Error) => this.fail(error.message), undefined);
+    const onEnd = host.guard(() => this.fail('the target has closed the connection'), undefined);
+    this.socket.setNoDelay(true).setKeepAlive(true, KEEP_ALIVE_MS).unref();
+    this.socket.on('data', onData).on('error', onError).on('end', onEnd);
+  }
+
+  /** The reply without its CRLF, such as '+OK', ':3' or '-ERR …'. Rejects with TargetError. Calls may overlap. */
+  async call(...words: Words): Promise<string> {
+    return (await this.pipeline([words]))[0];
+  }
+
+  /** As `call`, for several commands. Long buffers are not copied, and must not change until the replies are there. */
+  pipeline(commands: readonly Words[]): Promise<string[]> {
+    if (this.error !== null) return Promise.reject(this.error);
+    if (commands.length === 0) return Promise.resolve([]);
+    return new Promise((resolve, reject) => {
+      for (const piece of piecesOf(commands)) this.unsent.push(piece);
+      if (this.requests.push({ count: commands.length, lines: [], resolve, reject }) === 1) this.restartTimer();
+      if (this.isConnected && !this.isWriting) this.writeNext();
+    });
+  }
+
+  close(): void {
+    this.fail('the link was closed');
+  }
+
+  private writeNext(): void {
+    const piece = this.unsent.shift();
+    this.isWriting = piece !== undefined;
+    if (piece === undefined) return;
+    const onWritten = (error?: Error | null): void => {
+      if (error) return this.fail(error.message);
+      this.restartTimer();
+      // the system may take all writes at once, and the event loop would not run between them
+      if (this.unsent.length > 0) this.host.soon(() => this.writeNext());
+      else this.isWriting = false;
+    };
+    this.socket!.write(piece, this.host.guard(onWritten, undefined));
+  }
+
+  private onData(bytes: Buffer): void {
+    const lines = (this.partialLine + bytes.toString('latin1')).split('\r\n');
+    this.partialLine = lines.pop()!;
+    for (const line of lines) {
+      if (line === '*1') continue;
+      const request = this.requests[0];
+      if (request === undefined || !/^([-+:]|\*-1$)/.test(line))
+        return this.fail('the target has sent an unexpected reply');
+      if (request.lines.push(line) === request.count) this.requests.shift()!.resolve(request.lines);
+    }
+    if (this.partialLine.length > MAX_LINE_BYTES) this.fail('the reply of the target is too long');
+    this.restartTimer();
+  }
+
+  private restartTimer(): void {
+    this.timer?.close();
+    this.timer = null;
+    if (this.requests.length === 0) return;
+    // if this thread was busy, the reply may be in the socket: it is read before `soon`
+    const expire = (): void => this.host.soon(() => this.timer === timer && this.timeOut());
+    const timer: Timer = this.host.after(Math.min(this.timeoutMs, MAX_TIMER_MS), expire);
+    this.timer = timer;
+  }
+
+  private timeOut(): void {
+    const { onSilence } = this;
+    if (onSilence === null || this.error !== null) return this.fail('timeout', true);
+    this.onSilence = null;
+    onSilence();
+    this.restartTimer();
+  }
+
+  get phase(): TargetError['phase'] {
+    return !this.isConnected ? 'connecting' : this.isWriting ? 'writing' : 'reading';
+  }
+
+  private fail(message: string, isTimeout = false): void {
+    this.error ??= new TargetError(message, this.phase, isTimeout);
+    this.timer?.close();
+    this.socket?.destroy();
+    this.unsent.length = 0;
+    for (const request of this.requests.splice(0)) request.reject(this.error);
+  }
+}
+
+/** The bytes of the commands, in pieces of about WRITE_BYTES. */
+function* piecesOf(commands: readonly Words[]): Generator<Buffer> {
+  let text = '';
+  for (const words of commands) {
+    text += `*${words.length}\r\n`;
+    for (const word of words) {
+      const parts = Array.isArray(word) ? word : [typeof word === 'number' ? String(word) : word];
+      text += `$${parts.reduce((bytes, part) => bytes + part.length, 0)}\r\n`;
+      for (const part of parts) {
+        if (typeof part === 'string' || (part.length < SHORT_BYTES && text.length < WRITE_BYTES)) {
+          text += typeof part === 'string' ? part : part.toString('latin1');
+          continue;
+        }
+        if (text !== '') yield Buffer.from(text, 'latin1');
+        text = '';
+        for (let at = 0; at < part.length; at += WRITE_BYTES) yield part.subarray(at, at + WRITE_BYTES);
+      }
+      text += '\r\n';
+    }
+  }
+  yield Buffer.from(text, 'latin1');
+}

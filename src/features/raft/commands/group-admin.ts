@@ -1,0 +1,59 @@
+/** Commands that change or show a Raft group. They work at any member. */
+import type { Session } from '../../../engine/api/session.ts';
+import type { SessionHandler } from '../../../engine/api/spec.ts';
+import type { Args } from '../../../resp/args.ts';
+import type { ReplyWriter } from '../../../resp/reply-writer.ts';
+import { followersOf, isReachable, leaderOf, leadsAny, membersOf, nodeName, ownId } from '../group-view.ts';
+import { type RaftWords, STATUS } from '../raft-memory.ts';
+
+export type RaftHandler = (raft: RaftWords, session: Session, args: Args, reply: ReplyWriter) => void;
+
+const raftIsOff: SessionHandler = (_session, _args, reply) => reply.error('ERR This instance has Raft disabled');
+
+export function withRaft(handler: RaftHandler, otherwise = raftIsOff): SessionHandler {
+  return (session, args, reply) => {
+    const { raft } = session.server;
+    if (raft === null) otherwise(session, args, reply);
+    else handler(raft, session, args, reply);
+  };
+}
+
+const NOT_AT_ONCE = 'ERR The group cannot be changed from a script or a transaction';
+
+/** Takes the id of CLUSTER NODES, or the number of INFO raft. */
+export const forgetMember: RaftHandler = (raft, session, args, reply) => {
+  const name = args.text(2);
+  const member = membersOf(raft).find(({ id }) => name === nodeName(raft, id) || name === String(id));
+  if (member === undefined) return reply.error(`ERR Unknown node ${name}`);
+  if (session.isExecuting) return reply.error(NOT_AT_ONCE);
+  session.server.control.ask(session, { kind: 'raft', request: { kind: 'forget', node: member.id } });
+};
+
+export const takeOver: RaftHandler = (_raft, session, args, reply) => {
+  if (args.count > 2) return reply.error('ERR CLUSTER FAILOVER has no options with Raft: a leader needs a majority');
+  if (session.isExecuting) return reply.error(NOT_AT_ONCE);
+  session.server.control.ask(session, { kind: 'raft', request: { kind: 'failover' } });
+};
+
+export const describeGroup: RaftHandler = (_raft, session) =>
+  session.server.control.ask(session, { kind: 'raft', request: { kind: 'join' } });
+
+/** ROLE. Only the Raft thread knows the offsets of followers, so they are -1. */
+export function memberRole(raft: RaftWords, reply: ReplyWriter): void {
+  const { status } = raft.regions[0];
+  if (!leadsAny(raft, ownId(raft))) {
+    const leader = leaderOf(raft);
+    reply.array(5);
+    reply.bulkText('slave');
+    reply.bulkText(leader?.host ?? '?');
+    reply.integer(leader?.port ?? 0);
+    reply.bulkText(leader === null ? 'connect' : 'connected');
+    return reply.integer(status[STATUS.applied]);
+  }
+  const followers = followersOf(raft).filter(({ id }) => isReachable(raft, id));
+  reply.array(3);
+  reply.bulkText('master');
+  reply.integer(status[STATUS.committed]);
+  reply.array(followers.length);
+  for (const { host, port } of followers) reply.bulkTexts([host, String(port), '-1']);
+}

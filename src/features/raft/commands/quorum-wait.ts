@@ -1,0 +1,64 @@
+/** WAIT and WAITAOF with Raft: the followers count as replicas. Each syncs a round before it answers, so both commands count the same. */
+import type { Session } from '../../../engine/api/session.ts';
+import type { Args } from '../../../resp/args.ts';
+import type { ReplyWriter } from '../../../resp/reply-writer.ts';
+import { MODE, type RegionWords, STATUS } from '../raft-memory.ts';
+
+const NOT_LEADER = 'UNBLOCKED This node does not lead the region of the last write';
+/** A position that is never durable: the worker stays registered for news of the Raft thread. */
+const ALL_NEWS = [0, Number.POSITIVE_INFINITY];
+
+/** The copies of a connection's last write. */
+class Copies {
+  private readonly session: Session;
+  private readonly region: RegionWords;
+  private readonly term: number;
+  /** A round that is not before the write; Infinity until the write is committed. */
+  private index = Number.POSITIVE_INFINITY;
+
+  constructor(session: Session) {
+    this.session = session;
+    this.region = session.server.raft!.regionOf(Math.max(session.lastWriteShard, 0));
+    this.term = this.region.status[STATUS.term];
+  }
+
+  get isDeposed(): boolean {
+    return this.region.mode < MODE.paused || this.region.status[STATUS.term] !== this.term;
+  }
+
+  get local(): number {
+    return this.region.status[STATUS.stored] >= this.findIndex() ? 1 : 0;
+  }
+
+  get followers(): number {
+    return this.region.followersWith(this.findIndex());
+  }
+
+  private findIndex(): number {
+    const { server, lastWriteShard, lastWritePosition } = this.session;
+    if (lastWriteShard < 0 || server.journals[lastWriteShard].durable() >= lastWritePosition)
+      this.index = Math.min(this.index, this.region.status[STATUS.committed]);
+    return this.index;
+  }
+}
+
+/** `local` null: WAIT. */
+export function waitForCopies(
+  session: Session,
+  args: Args,
+  { local, replicas, timeoutMs }: { local: number | null; replicas: number; timeoutMs: number },
+  reply: ReplyWriter,
+): void {
+  const copies = new Copies(session);
+  const answer = (to: ReplyWriter): void => {
+    if (copies.isDeposed) return to.error(NOT_LEADER);
+    if (local !== null) {
+      to.array(2);
+      to.integer(copies.local);
+    }
+    to.integer(copies.followers);
+  };
+  const areDurable = (): boolean => copies.isDeposed || (copies.followers >= replicas && copies.local >= (local ?? 0));
+  if (areDurable() || session.isExecuting) return answer(reply);
+  session.server.blocked.blockUntil(session, args, timeoutMs, answer, { stamps: ALL_NEWS, areDurable }, reply);
+}

@@ -1,0 +1,234 @@
+/**
+ * The server's data as the Raft thread uses it. This thread takes no latch, so a slow command cannot stop heartbeats. It cuts and commits in
+ * shared memory; worker 0 applies rounds (round-queue.ts), and the acceptor does the rest (region-tasks.ts).
+ */
+
+import { DOORBELL_WORDS, Doorbell } from '../../../../native-free-shm/doorbell.ts';
+import { systemClock } from '../../../env/clock.ts';
+import { JournalControl } from '../../../storage/journal/journal-control.ts';
+import type { JournalMemory } from '../../../storage/journal/journal-memory.ts';
+import { FIRST_WORKER, PROCESS, type SharedMemory } from '../../../storage/shard/shared-memory.ts';
+import type { Round, ShardRange } from '../core/raft-types.ts';
+import { inSlices } from '../long-work.ts';
+import { RaftWords, type RegionDescription, type RegionWords, STATUS, TICKET } from '../raft-memory.ts';
+import type { DataPorts, RegionOutcome, RegionTask } from '../region-messages.ts';
+import type { ApplyFailure, Done, RegionData, RegionStatus } from '../region-ports.ts';
+import { RoundCutter } from '../round-cutter.ts';
+
+/** Under load a follower wakes its worker this seldom, not for each round. */
+const APPLY_GAP_MS = 4;
+/** A write that waits for room in a journal does not check again after it has registered. */
+const WAITERS_MS = 100;
+/** A leader cuts no round while a snapshot begins. So the thread for snapshots starts earlier: after rounds of this size. */
+const PREPARE_AFTER_BYTES = 1 << 20;
+
+export class DataLink {
+  readonly journal: JournalMemory;
+  readonly control: JournalControl;
+  readonly ports: DataPorts;
+  /** New regions whose shards the workers still count to the region that they were split from. */
+  openingRegions = 0;
+  private readonly raft: RaftWords;
+  /** By thread number. */
+  private readonly doorbells: Doorbell[];
+  private readonly expected = new Map<number, (outcome: RegionOutcome) => void>();
+  private lastId = 0;
+  private readonly timer = setInterval(() => this.ringWaiters(), WAITERS_MS);
+
+  constructor({ shared, journal }: { shared: SharedMemory; journal: JournalMemory }, ports: DataPorts) {
+    this.journal = journal;
+    this.control = new JournalControl(journal);
+    this.ports = ports;
+    this.raft = new RaftWords(shared.raft!);
+    const words = new Int32Array(shared.process);
+    this.doorbells = Array.from(
+      { length: FIRST_WORKER + shared.mostWorkers },
+      (_, thread) => new Doorbell(words, PROCESS.doorbells + thread * DOORBELL_WORDS),
+    );
+    for (const port of [ports.acceptor, ports.worker])
+      port.on('message', (outcome: RegionOutcome & { id: number }) => {
+        const take = this.expected.get(outcome.id)!;
+        if (outcome.heads === undefined) this.expected.delete(outcome.id);
+        take(outcome);
+      });
+  }
+
+  open(region: number, shards: ShardRange): RegionData {
+    return new LinkedRegion(this, this.raft.regions[region], shards);
+  }
+
+  /** Calls `wake` when workers have published records or taken tickets. */
+  listen(wake: () => void): void {
+    this.control.bell.listen(() => {
+      wake();
+      return false;
+    });
+  }
+
+  close(): void {
+    clearInterval(this.timer);
+    this.control.bell.close();
+    this.ports.acceptor.close();
+    this.ports.worker.close();
+  }
+
+  /** Returns the id for an order. */
+  expect(take: (outcome: RegionOutcome) => void): number {
+    this.expected.set(++this.lastId, take);
+    return this.lastId;
+  }
+
+  private readonly ring = (thread: number): void => this.doorbells[thread].ring();
+
+  ringWaiters(): void {
+    this.control.ringWaiters(this.ring);
+  }
+
+  ringWorkers(): void {
+    for (let thread = FIRST_WORKER; thread < this.doorbells.length; thread++) this.ring(thread);
+  }
+}
+
+function errorOf({ problem }: RegionOutcome): Error | null {
+  return problem === undefined ? null : new Error(problem);
+}
+
+class LinkedRegion implements RegionData {
+  private readonly link: DataLink;
+  private readonly words: RegionWords;
+  private shards: ShardRange;
+  /** Null: the data does not lead. */
+  private cutter: RoundCutter | null = null;
+  private description: RegionDescription | null = null;
+  /** A pause is complete when the last reads are confirmed, so that a planned transfer fails none. */
+  private endPause: (() => void) | null = null;
+  private bytesUntilPrepare = PREPARE_AFTER_BYTES;
+  private appliedAtMs = Number.NEGATIVE_INFINITY;
+
+  constructor(link: DataLink, words: RegionWords, shards: ShardRange) {
+    this.link = link;
+    this.words = words;
+    this.shards = shards;
+    link.openingRegions++;
+    this.ask({ kind: 'open' }, () => link.openingRegions--);
+  }
+
+  private ask(task: RegionTask, take: (outcome: RegionOutcome) => void): void {
+    const { link, words, shards } = this;
+    link.ports.acceptor.postMessage({ ...task, id: link.expect(take), region: words.number, shards });
+  }
+
+  load(path: string | null, done: Done): void {
+    this.words.forgetData();
+    this.ask({ kind: 'load', path }, (outcome) => done(errorOf(outcome)));
+  }
+
+  apply(rounds: readonly Round[], done: (failure: ApplyFailure | null) => void): void {
+    const { link, words, shards } = this;
+    let length = 0;
+    const ends = rounds.map(({ bytes }) => (length += bytes.length));
+    const all = Buffer.allocUnsafeSlow(length);
+    for (const [i, { bytes }] of rounds.entries())
+      inSlices(bytes.length, (from, to) => all.set(bytes.subarray(from, to), ends[i] - bytes.length + from));
+    const take = ({ failed }: RegionOutcome): void => {
+      if (failed === undefined) return done(null);
+      const { position, offset, message } = failed;
+      this.ask({ kind: 'discard' }, () => done({ index: rounds[position].index, offset, message }));
+    };
+    const send = (): void => {
+      // A round that fails changes the mode of its region. That must not reach the shards of a region that has just split off.
+      if (link.openingRegions > 0) return void setTimeout(send, APPLY_GAP_MS);
+      this.appliedAtMs = systemClock.steadyMs();
+      const id = link.expect(take);
+      link.ports.worker.postMessage({ id, region: words.number, shards, bytes: all.buffer, ends }, [all.buffer]);
+    };
+    const delayMs = Math.floor(this.appliedAtMs + APPLY_GAP_MS - systemClock.steadyMs());
+    if (delayMs > 0) setTimeout(send, delayMs);
+    else send();
+  }
+
+  lead(done: () => void): void {
+    this.ask({ kind: 'lead' }, () => {
+      this.cutter = new RoundCutter(this.link.journal, this.shards);
+      done();
+      // commands have run before this answer came
+      this.link.control.ringJournalThread();
+    });
+  }
+
+  cut(index: number): Uint8Array | null {
+    const round = this.cutter!.cut(index, systemClock.wallMs());
+    if (round !== null && this.bytesUntilPrepare > 0) {
+      this.bytesUntilPrepare -= round.length;
+      if (this.bytesUntilPrepare <= 0) this.ask({ kind: 'prepare' }, () => {});
+    }
+    return round;
+  }
+
+  committed(index: number): void {
+    const { status } = this.words;
+    status[STATUS.committed] = Math.max(status[STATUS.committed], index);
+    if (this.cutter?.commit(index)) this.link.ringWaiters();
+  }
+
+  pauseWrites(isPaused: boolean, done: () => void): void {
+    this.ask({ kind: isPaused ? 'pause' : 'resume' }, () => {
+      if (isPaused && !this.areReadsConfirmed) this.endPause = done;
+      else done();
+    });
+  }
+
+  depose(done: (needsRebuild: boolean) => void): void {
+    this.cutter = null;
+    this.ask({ kind: 'depose' }, ({ needsRebuild }) => done(needsRebuild === true));
+  }
+
+  save(path: string, begun: () => void, done: Done): void {
+    this.ask({ kind: 'save', path }, (outcome) => {
+      if (outcome.heads === undefined) done(errorOf(outcome));
+      else {
+        this.cutter?.fence(outcome.heads);
+        begun();
+      }
+      // for the records that were published meanwhile
+      this.link.control.ringJournalThread();
+    });
+  }
+
+  narrow(shards: ShardRange): void {
+    this.shards = shards;
+  }
+
+  readTicket(kind: 'index' | 'log'): number {
+    return this.words.newestTicket(TICKET[kind]);
+  }
+
+  publish(status: RegionStatus): void {
+    const { words, description: last, link } = this;
+    const { role, disk, members, failure, repairs } = status;
+    const isDescribed =
+      last?.role === role && last.disk === disk && last.members === members && last.failure === failure;
+    const hasNewLeader = words.status[STATUS.leader] !== status.leader;
+    const hasConfirmed =
+      words.confirmedTicket(TICKET.index) !== status.indexReadsConfirmed ||
+      words.confirmedTicket(TICKET.log) !== status.logReadsConfirmed;
+    if (!isDescribed) words.description.write((this.description = { role, disk, members, failure, repairs }));
+    words.store(link.openingRegions === 0 ? status : this.withOldFreshness(status));
+    if (!isDescribed || hasNewLeader) link.ringWorkers();
+    else if (hasConfirmed || words.takeCopiesAsked()) link.ringWaiters();
+    if (this.endPause !== null && (!status.serves || this.areReadsConfirmed)) {
+      queueMicrotask(this.endPause);
+      this.endPause = null;
+    }
+  }
+
+  /** The log of this region says nothing about the age of shards that it has given away. */
+  private withOldFreshness(status: RegionStatus): RegionStatus {
+    return { ...status, freshAtMs: Math.min(status.freshAtMs, this.words.status[STATUS.freshAtMs]) };
+  }
+
+  private get areReadsConfirmed(): boolean {
+    const { words } = this;
+    return Object.values(TICKET).every((kind) => words.confirmedTicket(kind) === words.newestTicket(kind));
+  }
+}

@@ -1,0 +1,104 @@
+/**
+ * With Raft: which replies of the running batch show data, and which of them acknowledge a write. If the leader is deposed while it holds
+ * them, each gets its own outcome (rule "a deposed leader answers exactly").
+ *
+ *   places   start in the reply buffer, shard, position behind the write │ start, READ, 0 │ start, PUSHES, end │ …     ascending by start
+ */
+import { type Command, REACH } from '../../../engine/api/command.ts';
+import type { CommandContext } from '../../../engine/api/command-context.ts';
+import type { Session } from '../../../engine/api/session.ts';
+import { MODE, type RaftWords, READ_MODE } from '../raft-memory.ts';
+
+export const PLACE_WORDS = 3;
+/** In place of a shard. WIDE_WRITE: no single position tells whether it is committed. */
+export const READ = -1;
+export const WIDE_WRITE = -2;
+export const PUSHES = -3;
+
+export const UNKNOWN_OUTCOME = Buffer.from(
+  '-UNKNOWN The leader changed before the write was committed. It may or may not take effect\r\n',
+);
+
+export class DataReplies {
+  /** The setting raft-reads, as a READ_MODE number. */
+  standardMode: number = READ_MODE.index;
+  /** The strictest mode of the batch. A leader serves the modes of followers by its lease. */
+  readMode: number = READ_MODE.lease;
+  /** How often this worker has failed the replies of a region. */
+  deposals = 0;
+  /** Numbers the batches. */
+  batch = 1;
+  /** By shard: the last batch that used it as the leader. By region: the last batch that needs no further proof of leadership. */
+  readonly ledIn: Float64Array;
+  readonly provedIn: Float64Array;
+  private readonly raft: RaftWords;
+  private readonly ctx: CommandContext;
+  private readonly places: number[] = [];
+  private count = 0;
+  /** Of the running command. */
+  private shard = READ;
+  private position = 0;
+
+  constructor(raft: RaftWords, ctx: CommandContext) {
+    this.raft = raft;
+    this.ctx = ctx;
+    this.ledIn = new Float64Array(raft.regionOfShard.length);
+    this.provedIn = new Float64Array(raft.regions.length);
+  }
+
+  /** Called under the shard's latch: the role may be another when the batch ends. */
+  noteUse(shard: number): void {
+    if (this.raft.regionOf(shard).mode >= MODE.deposed) this.ledIn[shard] = this.batch;
+  }
+
+  /** The running command has just published records. One of their shards is enough, because no round cuts a transaction. */
+  noteWrite(command: Command): void {
+    const isWide = this.raft.count > 1 && command.reach === REACH.all;
+    const { lastShard, lastEnd } = this.ctx.keyChanges;
+    this.noteWriteAt(isWide ? WIDE_WRITE : lastShard, lastEnd);
+  }
+
+  /** Another command has served a blocked client, which has written in one of these shards. The head is not before that write. */
+  noteServed({ server }: Session, shards: readonly number[]): void {
+    const { journals } = server;
+    const open = shards.filter((shard) => journals[shard].durable() < journals[shard].head());
+    const shard = open[0] ?? shards[0];
+    this.noteWriteAt(open.length > 1 ? WIDE_WRITE : shard, journals[shard].head());
+  }
+
+  private noteWriteAt(shard: number, position: number): void {
+    this.shard = shard;
+    this.position = position;
+  }
+
+  /** A command on data has ended. Its reply is [start, end) of the reply buffer. */
+  add(session: Session, start: number, end: number): void {
+    const { shard, position } = this;
+    this.shard = READ;
+    this.readMode = Math.min(this.readMode, session.readMode || this.standardMode);
+    if (end > start) this.addPlace(start, shard, position);
+    if (shard < 0) return;
+    session.lastWriteShard = shard;
+    session.lastWritePosition = position;
+    // the commit of this write proves that the node still led after the batch had arrived; with rules the reply may not wait for it
+    if (this.ctx.rules === null) this.provedIn[this.raft.regionOfShard[shard]] = this.batch;
+  }
+
+  addPlace(start: number, shard: number, position: number): void {
+    const { places, count } = this;
+    places[count] = start;
+    places[count + 1] = shard;
+    places[count + 2] = position;
+    this.count = count + PLACE_WORDS;
+  }
+
+  copyPlaces(): number[] {
+    return this.places.slice(0, this.count);
+  }
+
+  endBatch(): void {
+    this.batch++;
+    this.count = 0;
+    this.readMode = READ_MODE.lease;
+  }
+}

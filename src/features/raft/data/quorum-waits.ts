@@ -1,0 +1,111 @@
+/**
+ * What outputs wait for with Raft, besides committed positions, and what becomes of them when the leader is deposed.
+ *
+ * A read of the leader also needs proof that no other node led (rule "a read needs proof"). Its output gets a further stamp: a negative
+ * number for region and TICKET kind in place of the shard, and the ticket in place of the position.
+ */
+import type { BatchEffects } from '../../../engine/dispatch/batch-effects.ts';
+import { replyEnd } from '../../../resp/reply-end.ts';
+import type { HeldOutput } from '../../../server/net/outbox.ts';
+import type { Journal } from '../../../storage/journal/journal.ts';
+import { MODE, type RaftWords, READ_MODE, STATUS, TICKET } from '../raft-memory.ts';
+import { type DataReplies, PLACE_WORDS, PUSHES, READ, UNKNOWN_OUTCOME } from './data-replies.ts';
+
+const TRY_AGAIN = Buffer.from('-TRYAGAIN The leader changed. The command had no effect\r\n');
+const UNBLOCKED = '-UNBLOCKED ';
+const NOTHING = Buffer.alloc(0);
+
+export interface QuorumWaitsParts {
+  raft: RaftWords;
+  batch: BatchEffects;
+  journals: readonly Journal[];
+  steadyMs: () => number;
+  ringRaftThread: () => void;
+  /** For INFO errorstats. */
+  countError: (line: Buffer) => void;
+}
+
+export class QuorumWaits {
+  private readonly replies: DataReplies;
+  private readonly parts: QuorumWaitsParts;
+  private hasNewTickets = false;
+
+  constructor(parts: QuorumWaitsParts) {
+    this.parts = parts;
+    this.replies = parts.batch.replies!;
+  }
+
+  /** At the end of a batch: returns `stamps`, or a copy with the tickets that its reads need. */
+  withTickets(stamps: number[]): number[] {
+    const { raft, batch, steadyMs } = this.parts;
+    const { ledIn, provedIn, readMode, batch: now } = this.replies;
+    let all = stamps;
+    for (let i = 0; i < batch.touchedCount; i++) {
+      const shard = batch.touched[i];
+      const region = raft.regionOf(shard);
+      if (ledIn[shard] !== now || batch.waits[shard] === 0 || provedIn[region.number] === now) continue;
+      provedIn[region.number] = now;
+      if (readMode === READ_MODE.lease && steadyMs() < region.status[STATUS.leaseUntilMs]) continue;
+      const kind = readMode === READ_MODE.log ? TICKET.log : TICKET.index;
+      all = [...all, ~(region.number * 2 + kind), region.takeTicket(kind)];
+      this.hasNewTickets = true;
+    }
+    return all;
+  }
+
+  /** Once for all batches of an event loop iteration. */
+  announceTickets(): void {
+    if (this.hasNewTickets) this.parts.ringRaftThread();
+    this.hasNewTickets = false;
+  }
+
+  areMet(stamps: readonly number[]): boolean {
+    for (let i = 0; i < stamps.length; i += 2) if (!this.isMet(stamps[i], stamps[i + 1])) return false;
+    return true;
+  }
+
+  private isMet(shard: number, position: number): boolean {
+    const { journals, raft } = this.parts;
+    return position <= (shard >= 0 ? journals[shard].durable() : raft.regions[~shard >> 1].confirmedTicket(~shard & 1));
+  }
+
+  /** False: `areLost` is false for all stamps. */
+  get mayLose(): boolean {
+    const { raft } = this.parts;
+    return raft.count > 1 || !raft.leads(0);
+  }
+
+  /** Some stamp will never be met, because the node has stopped leading. */
+  areLost(stamps: readonly number[]): boolean {
+    const { raft } = this.parts;
+    for (let i = 0; i < stamps.length; i += 2) {
+      const shard = stamps[i];
+      const { mode } = shard >= 0 ? raft.regionOf(shard) : raft.regions[~shard >> 1];
+      if (mode <= MODE.deposed && !this.isMet(shard, stamps[i + 1])) return true;
+    }
+    return false;
+  }
+
+  /** What leaves in place of an output whose stamps are lost. */
+  withoutLost({ bytes, start, places, stamps }: HeldOutput): Buffer {
+    const isCommitted = stamps.every((shard, i) => i % 2 === 1 || shard < 0 || this.isMet(shard, stamps[i + 1]));
+    const pieces: Buffer[] = [];
+    let kept = 0;
+    for (let i = 0; i < places.length; i += PLACE_WORDS) {
+      const [at, shard, position] = [places[i] - start, places[i + 1], places[i + 2]];
+      if (shard >= 0 && this.isMet(shard, position)) continue;
+      if ((shard === PUSHES && isCommitted) || (shard === READ && isUnblocked(bytes, at))) continue;
+      const error = shard === PUSHES ? NOTHING : shard === READ ? TRY_AGAIN : UNKNOWN_OUTCOME;
+      if (error !== NOTHING) this.parts.countError(error);
+      pieces.push(bytes.subarray(kept, at), error);
+      kept = shard === PUSHES ? position - start : replyEnd(bytes, at);
+    }
+    pieces.push(bytes.subarray(kept));
+    return Buffer.concat(pieces);
+  }
+}
+
+/** This error shows no data. Others do: WRONGTYPE. */
+function isUnblocked(bytes: Buffer, at: number): boolean {
+  return bytes.toString('latin1', at, at + UNBLOCKED.length) === UNBLOCKED;
+}

@@ -1,0 +1,134 @@
+/**
+ * The gate of Raft: may this node run a command? It is needed only while STATE.raft is set, and its answer holds while the state word stays
+ * the same (rule "decide under the latch").
+ *
+ * A command, EXEC or script uses the keys of one region. Commands on the whole keyspace (DBSIZE, SCAN, FLUSHALL) use several, and each region
+ * commits its own part. Function libraries belong to region 0.
+ */
+
+import { type Command, REACH } from '../../../engine/api/command.ts';
+import type { CommandContext } from '../../../engine/api/command-context.ts';
+import type { Session } from '../../../engine/api/session.ts';
+import { FLAG } from '../../../engine/api/spec.ts';
+import type { Executor } from '../../../engine/dispatch/executor.ts';
+import { flagsWithScript } from '../../../engine/dispatch/script-flags.ts';
+import type { ShardRouter } from '../../../engine/dispatch/shard-router.ts';
+import { Args } from '../../../resp/args.ts';
+import { sessionKey } from '../../../storage/keyspace/own-keys.ts';
+import { followerServes } from '../follower-reads.ts';
+import { MODE, type RaftWords, type RegionWords } from '../raft-memory.ts';
+
+/** Outcomes of `admit` that are not a region. */
+export const HERE = -1;
+export const SEVERAL_REGIONS = -2;
+const NO_KEYS = -3;
+
+const CHANGING_FLAGS = FLAG.write | FLAG.may_replicate;
+
+export function usesData(command: Command): boolean {
+  return command.run !== null || command.isScript || command.runsTransaction;
+}
+
+/** False: the transaction has only commands such as INFO and CONFIG. */
+function needsData({ multi, watched, onceNumber }: Session): boolean {
+  return watched.length > 0 || onceNumber !== 0 || multi!.commands.some(usesData);
+}
+
+export class RegionGate {
+  /** Commands on the whole keyspace use only the regions that this node serves, as cluster clients expect. Else they need all. */
+  sharesKeyspace = false;
+  private readonly raft: RaftWords;
+  private readonly ctx: CommandContext;
+  private readonly router: ShardRouter;
+  private readonly queued = new Args();
+
+  constructor(raft: RaftWords, { ctx, router }: Executor) {
+    this.raft = raft;
+    this.ctx = ctx;
+    this.router = router;
+  }
+
+  /**
+   * For a command of the right form that is about to run, not to be queued. Returns HERE, SEVERAL_REGIONS, or the region that this node cannot
+   * serve now. After HERE, `ctx.admitted` has the regions that the command may use.
+   */
+  admit(session: Session, command: Command, args: Args): number {
+    const { multi } = session;
+    const isExec = command.runsTransaction;
+    if (!usesData(command) || (isExec && (multi === null || multi.aborted))) return HERE;
+    const { admitted } = this.ctx;
+    const isOnce = session.onceNumber > 0;
+    let flags = isExec ? multi!.gateFlags(command) : flagsWithScript(session.server.scripting, command, args);
+    if (isOnce) flags |= FLAG.write;
+    // DEBUG DIGEST and its like show the memory of this node
+    if ((flags & (FLAG.admin | CHANGING_FLAGS)) === FLAG.admin) {
+      admitted.fill(1);
+      return HERE;
+    }
+    if (isExec && (flags & CHANGING_FLAGS) === 0 && !needsData(session)) return HERE;
+    let region = 0;
+    if (this.raft.count > 1) {
+      region = isExec ? this.regionOfTransaction(session) : this.addKeys(NO_KEYS, command, args);
+      if (isOnce) region = this.addSession(region, session, command);
+      if (region === SEVERAL_REGIONS) return SEVERAL_REGIONS;
+      admitted.fill(0);
+      if (region === NO_KEYS && command.reach !== REACH.keys && command.spec.group !== 'scripting')
+        return this.admitKeyspace(session, flags);
+      if (region === NO_KEYS) region = 0;
+    }
+    admitted[region] = 1;
+    return this.serves(this.raft.regions[region], session, flags) ? HERE : region;
+  }
+
+  private admitKeyspace(session: Session, flags: number): number {
+    let missing = HERE;
+    let hasAny = false;
+    for (const region of this.raft.regionOfShard) {
+      const words = this.raft.regions[region];
+      if (words.mode === MODE.paused) return region;
+      if (this.serves(words, session, flags)) {
+        this.ctx.admitted[region] = 1;
+        hasAny = true;
+      } else if (missing === HERE) missing = region;
+    }
+    return this.sharesKeyspace && hasAny ? HERE : missing;
+  }
+
+  private serves(region: RegionWords, session: Session, flags: number): boolean {
+    if (region.mode === MODE.leading) return true;
+    return (flags & CHANGING_FLAGS) === 0 && followerServes(this.raft, region, session, session.server.steadyMs());
+  }
+
+  private regionOfTransaction({ multi, watched }: Session): number {
+    let region = NO_KEYS;
+    for (const { shard } of watched) region = this.addShard(region, shard);
+    let at = 0;
+    for (const command of multi!.commands) {
+      at = multi!.load(at, this.queued);
+      if (usesData(command)) region = this.addKeys(region, command, this.queued);
+    }
+    return region;
+  }
+
+  /** `region`: that of the keys so far, NO_KEYS or SEVERAL_REGIONS. */
+  private addKeys(region: number, command: Command, args: Args): number {
+    const keys = command.spec.keys.length === 0 ? 0 : this.router.keysOf(command, args);
+    for (let i = 0; i < keys; i++) {
+      const arg = this.router.keyArgs[i];
+      region = this.addShard(region, this.ctx.shardOfKey(args.buf, args.starts[arg], args.ends[arg]));
+    }
+    return region;
+  }
+
+  /** CLIENT ONCE stores the reply in the same round. */
+  private addSession(region: number, session: Session, command: Command): number {
+    if (command.reach === REACH.all) return SEVERAL_REGIONS;
+    const key = sessionKey(session.onceName, session.user.name);
+    return this.addShard(region, this.ctx.shardOfKey(key, 0, key.length));
+  }
+
+  private addShard(region: number, shard: number): number {
+    const own = this.raft.regionOfShard[shard];
+    return region === NO_KEYS || region === own ? own : SEVERAL_REGIONS;
+  }
+}

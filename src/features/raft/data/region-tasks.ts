@@ -1,0 +1,189 @@
+/**
+ * The acceptor's part of the state machine: changes the modes of regions, loads and saves their shards.
+ *
+ *   loading ──► following ──► leading ◄──► paused
+ *      ▲            ▲            │            │
+ *      └────────────┴──────── deposed ◄───────┘
+ *
+ * Invariant 1: a region stays `deposed` until every worker has failed all that waits for it. Only then do its durable positions jump over
+ *              records that were not committed (rule "a deposed leader answers exactly").
+ */
+import { basename, dirname } from 'node:path';
+import { MessageChannel } from 'node:worker_threads';
+import { DurabilityRules } from '../../../engine/api/durability-rules.ts';
+import { systemFiles } from '../../../env/files.ts';
+import type { Acceptor } from '../../../server/main/acceptor.ts';
+import { loadRdbFile } from '../../../server/persistence/load-requests.ts';
+import { recountByRules } from '../../../server/persistence/memory-rule-switch.ts';
+import { underAllLatchesSoon } from '../../../server/threads/all-latches.ts';
+import { RunningScripts } from '../../../server/threads/running-scripts.ts';
+import { DamageError } from '../../../storage/files/damage.ts';
+import { DataSetError } from '../../../storage/files/data-set.ts';
+import { Journal } from '../../../storage/journal/journal.ts';
+import { STATE } from '../../../storage/shard/shared-memory.ts';
+import type { ShardRange } from '../core/raft-types.ts';
+import { MODE, type RaftWords } from '../raft-memory.ts';
+import type { DataPorts, RegionOrder, RegionOutcome, RegionStep, RegionTask } from '../region-messages.ts';
+import { SAVE_LATER } from '../region-ports.ts';
+
+/** Returns a function that runs tasks one after the other. */
+function taskQueue(): <T>(task: () => Promise<T>) => Promise<T> {
+  let last: Promise<unknown> = Promise.resolve();
+  return (task) => {
+    const result = last.then(task);
+    last = result;
+    return result;
+  };
+}
+
+export class RegionTasks {
+  readonly ports: DataPorts;
+  private readonly acceptor: Acceptor;
+  private readonly raft: RaftWords;
+  private readonly journals: readonly Journal[];
+  /** Two queues: the load of one region must not delay the new leader of another. */
+  private readonly changes = taskQueue();
+  private readonly loads = taskQueue();
+
+  constructor(acceptor: Acceptor) {
+    const { host, access, memory, supervisor } = acceptor;
+    this.acceptor = acceptor;
+    this.raft = access.raft!;
+    this.journals = access.spaces.map((_, shard) => new Journal(memory.journal, shard, systemFiles));
+    const [own, worker] = [new MessageChannel(), new MessageChannel()];
+    this.ports = { acceptor: own.port2, worker: worker.port2 };
+    supervisor.send(0, { kind: 'apply-from', port: worker.port1 }, [worker.port1]);
+    own.port1.on('message', (order: RegionOrder & RegionTask) => {
+      const answer = (outcome: RegionOutcome): void => own.port1.postMessage({ ...outcome, id: order.id });
+      host.watch(this.run(order, answer).then(answer));
+    });
+    host.atExit(() => own.port1.close());
+  }
+
+  /** Writes what the start has loaded from files of a server without Raft. False: there is nothing. */
+  async saveOldData(path: string): Promise<boolean> {
+    const { access, memory } = this.acceptor;
+    const hasKeys = access.spaces.some((ks) => Array.from({ length: ks.databases }).some((_, db) => ks.count(db) > 0));
+    if (!hasKeys && new RunningScripts(memory.scripts).libraryCodes().length === 0) return false;
+    const { problem } = await this.save({ first: 0, end: access.spaces.length }, path, () => {});
+    if (problem !== undefined) throw new DataSetError(`The data taken over cannot be written: ${problem}`);
+    return true;
+  }
+
+  private async run(order: RegionOrder & RegionTask, begun: (outcome: RegionOutcome) => void): Promise<RegionOutcome> {
+    try {
+      if (order.kind === 'save') return await this.save(order.shards, order.path, begun);
+      if (order.kind === 'depose') return await this.changes(() => this.depose(order));
+      if (order.kind === 'load') await this.load(order, order.path);
+      else if (order.kind === 'discard') await this.empty(order);
+      else if (order.kind === 'prepare') await this.acceptor.snapshots.prepare();
+      else await this.changes(() => this[order.kind as 'open' | 'lead' | 'pause' | 'resume'](order));
+      return {};
+    } catch (error) {
+      if (error instanceof DamageError || (error instanceof Error && 'syscall' in error))
+        return { problem: error.message };
+      throw error;
+    }
+  }
+
+  /** After a split the shards have their keys already. */
+  private open({ region, shards }: RegionOrder): Promise<void> {
+    const mode = this.raft.regionOf(shards.first).mode === MODE.following ? MODE.following : MODE.loading;
+    return this.setMode(region, mode, () => this.raft.assign(region, shards));
+  }
+
+  private lead({ region, shards }: RegionOrder): Promise<void> {
+    return this.setMode(region, MODE.leading, () => this.skipRecords(shards));
+  }
+
+  private async pause({ region, shards }: RegionOrder): Promise<void> {
+    await this.setMode(region, MODE.paused);
+    // the last reads take their tickets while the node can still confirm them
+    await this.onAllWorkers('flush', shards);
+  }
+
+  private resume({ region }: RegionOrder): Promise<void> {
+    return this.setMode(region, MODE.leading);
+  }
+
+  private async depose({ region, shards }: RegionOrder): Promise<RegionOutcome> {
+    await this.setMode(region, MODE.deposed);
+    await this.onAllWorkers('fail', shards);
+    // keys without durability are in no round, so the next leader cannot change them here
+    const needsRebuild =
+      this.journalsOf(shards).some((journal) => journal.head() > journal.durable()) ||
+      new DurabilityRules(this.acceptor.settings.text('durability-rule')).hasNone;
+    await this.setMode(region, needsRebuild ? MODE.loading : MODE.following, () => this.skipRecords(shards));
+    return { needsRebuild };
+  }
+
+  private empty({ region, shards }: RegionOrder): Promise<void> {
+    const { acceptor } = this;
+    return this.changes(async () => {
+      await this.setMode(region, MODE.loading);
+      await this.onAllWorkers('fail', shards);
+      acceptor.supervisor.send(0, { kind: 'region-step', step: 'empty', shards });
+      await acceptor.supervisor.next(0, 'region-stepped');
+    });
+  }
+
+  private async load(order: RegionOrder, path: string | null): Promise<void> {
+    const { acceptor } = this;
+    const { region, shards } = order;
+    await this.empty(order);
+    if (path !== null)
+      await this.loads(() => loadRdbFile(path, { keepsExpired: true, checksSums: true, shards }, acceptor));
+    await this.changes(() => this.setMode(region, MODE.following, () => recountByRules(acceptor.access)));
+    this.raft.regions[region].isRepairing = false;
+  }
+
+  private async save(range: ShardRange, path: string, begun: (outcome: RegionOutcome) => void): Promise<RegionOutcome> {
+    const { snapshots, shutdown } = this.acceptor;
+    // A leader may owe its followers a snapshot before it can hand over.
+    if (shutdown.hasBegun && !shutdown.isHandingOver) return { problem: 'the server is shutting down' };
+    if (snapshots.running) return { problem: SAVE_LATER };
+    const journals = this.journalsOf(range);
+    const shards = journals.map(({ shard }) => shard);
+    const noteHeads = (): boolean => {
+      heads = journals.map((journal) => journal.head());
+      return true;
+    };
+    let heads: number[] = [];
+    const cut = await snapshots.cut(noteHeads, null, shards);
+    begun({ heads });
+    const name = basename(path);
+    const { problem } = await snapshots.write(
+      cut!,
+      [{ shards, folder: dirname(path), workingName: name, finalName: name }],
+      false,
+    );
+    return problem === '' ? {} : { problem };
+  }
+
+  /** `also` runs under the same latches. */
+  private async setMode(region: number, mode: number, also?: () => void): Promise<void> {
+    const { raft } = this;
+    const { access } = this.acceptor;
+    await underAllLatchesSoon(access, () => {
+      also?.();
+      raft.regions[region].mode = mode;
+      access.setState(STATE.raft, raft.count > 1 || mode !== MODE.leading);
+      access.renewGeneration();
+    });
+    access.ringWorkers();
+  }
+
+  private skipRecords(shards: ShardRange): void {
+    for (const journal of this.journalsOf(shards)) journal.skipRecords();
+  }
+
+  private journalsOf({ first, end }: ShardRange): Journal[] {
+    return this.journals.slice(first, end);
+  }
+
+  private async onAllWorkers(step: RegionStep, shards: ShardRange): Promise<void> {
+    const { supervisor } = this.acceptor;
+    supervisor.broadcast({ kind: 'region-step', step, shards });
+    await supervisor.nextOfAll('region-stepped');
+  }
+}

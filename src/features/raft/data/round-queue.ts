@@ -1,0 +1,115 @@
+/** Worker 0 applies the rounds that the Raft thread sends, in slices, so that it keeps serving its clients. */
+import type { MessagePort } from 'node:worker_threads';
+import { HalfAppliedError } from '../../../engine/dispatch/record-errors.ts';
+import { COUNTER } from '../../../engine/stats/server-counters.ts';
+import { replayExecutor } from '../../../server/worker/worker-loading.ts';
+import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
+import { ADVICE_FOR_BAD_ROUNDS } from '../../../storage/files/damage.ts';
+import { STATE } from '../../../storage/shard/shared-memory.ts';
+import { BadRoundError } from '../data-round.ts';
+import { MODE } from '../raft-memory.ts';
+import type { ApplyOrder, RegionOutcome } from '../region-messages.ts';
+import { RoundApplier } from './round-applier.ts';
+
+const SLICE_MS = 4;
+const ATTEMPTS_BEFORE_PRIORITY = 8;
+
+export class RoundQueue {
+  private readonly worker: WorkerThread;
+  private readonly port: MessagePort;
+  private readonly applier: RoundApplier;
+  /** Those of the applier's context. INFO counts only its changes. */
+  private readonly counters: Float64Array;
+  private readonly orders: ApplyOrder[] = [];
+  /** The next round of the first order. */
+  private next = 0;
+  private attempts = 0;
+
+  constructor(worker: WorkerThread, port: MessagePort) {
+    const { host } = worker;
+    const executor = replayExecutor(worker);
+    executor.ctx.listeners = worker.executor.ctx.listeners;
+    this.worker = worker;
+    this.port = port;
+    this.applier = new RoundApplier(executor, (error) => {
+      this.hideRegion();
+      throw error;
+    });
+    this.counters = executor.ctx.counters;
+    const take = (order: ApplyOrder): void => {
+      this.orders.push(order);
+      this.continue();
+    };
+    port.on('message', host.guard(take, undefined));
+    host.atExit(() => port.close());
+  }
+
+  /** Also called when the doorbell rings. */
+  continue(): void {
+    if (this.orders.length === 0) return;
+    const { worker, counters } = this;
+    worker.readClock();
+    const { changes, reads } = worker.pushes;
+    // subscribers get the keyspace events of the leader
+    const { eventBits } = changes;
+    changes.eventBits = 0;
+    reads.beginForwarded(-1, -1, false);
+    try {
+      this.applySlice(worker.executor.clockMs);
+    } catch (error) {
+      if (error instanceof HalfAppliedError) {
+        const advice = `Replace this member. If no member can apply the round: ${ADVICE_FOR_BAD_ROUNDS}`;
+        worker.control.die(new Error(`A round cannot be applied: ${error.message}. ${advice}\n${error.stack}`));
+      }
+      if (!(error instanceof BadRoundError)) throw error;
+      this.abandonOrder(error);
+    }
+    changes.eventBits = eventBits;
+    worker.counters[COUNTER.changes] += counters[COUNTER.changes];
+    counters[COUNTER.changes] = 0;
+    worker.dispatcher.publish();
+  }
+
+  /** Runs under the latches of a round that is half applied. Reads that have passed the gate go back to it, and find no data here. */
+  private hideRegion(): void {
+    const { access } = this.worker;
+    const region = access.raft!.regions[this.orders[0].region];
+    region.isRepairing = true;
+    region.mode = MODE.loading;
+    access.renewGeneration();
+  }
+
+  /** Drops the rest of the first order. Those of other regions go on. */
+  private abandonOrder({ offset, message }: BadRoundError): void {
+    const { id } = this.orders.shift()!;
+    this.port.postMessage({ id, failed: { position: this.next, offset, message } } satisfies RegionOutcome & {
+      id: number;
+    });
+    this.next = this.attempts = 0;
+    this.worker.doorbell.ring();
+  }
+
+  private applySlice(nowMs: number): void {
+    const { host, access, doorbell, executor } = this.worker;
+    const endMs = host.clock.steadyMs() + SLICE_MS;
+    executor.latching.keepsPriority = false;
+    while (this.orders.length > 0 && (access.stateBits() & STATE.snapshotFull) === 0) {
+      const { id, bytes, ends, shards } = this.orders[0];
+      if (this.next === ends.length) {
+        this.orders.shift();
+        this.next = 0;
+        this.port.postMessage({ id });
+        continue;
+      }
+      if (host.clock.steadyMs() > endMs) return doorbell.ring();
+      const start = this.next === 0 ? 0 : ends[this.next - 1];
+      const priority = ++this.attempts > ATTEMPTS_BEFORE_PRIORITY;
+      if (!this.applier.apply(Buffer.from(bytes, start, ends[this.next] - start), shards, nowMs, priority)) {
+        executor.latching.keepsPriority = priority;
+        return;
+      }
+      this.attempts = 0;
+      this.next++;
+    }
+  }
+}

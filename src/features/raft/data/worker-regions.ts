@@ -1,0 +1,52 @@
+/** What a worker does when a region changes its mode (region-tasks.ts). */
+import { pause } from '../../../env/pauses.ts';
+import { underAllLatchesSoon } from '../../../server/threads/all-latches.ts';
+import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
+import type { ShardRange } from '../core/raft-types.ts';
+import type { RegionStep } from '../region-messages.ts';
+
+const POLL_MS = 1;
+
+type Step = (worker: WorkerThread, shards: ShardRange) => void | Promise<void>;
+
+export const REGION_STEPS: Record<RegionStep, Step> = {
+  flush: ({ outbox }) => outbox.flushNow(),
+  fail: failWaiting,
+  empty: removeKeys,
+};
+
+/** Afterwards this worker keeps no reply or push that shows an uncommitted change of the shards. */
+async function failWaiting(worker: WorkerThread, { first, end }: ShardRange): Promise<void> {
+  const { blocked, dispatcher, clients, outbox, pushes, executor, durability } = worker;
+  const isInside = (shard: number): boolean => shard >= first && shard < end;
+  worker.readClock();
+  clients.breakWatches(isInside);
+  // another worker may have served a client of this one: its reply is on the way
+  while (!blocked.endInShards(isInside)) {
+    await pause(POLL_MS);
+    dispatcher.poll();
+  }
+  pushes.catchUp();
+  if (durability.journals.some((journal) => isInside(journal.shard) && journal.head() > journal.durable()))
+    clients.dropPushesOf(isInside);
+  executor.batch.replies!.deposals++;
+  outbox.flushNow();
+  outbox.release();
+}
+
+/** As FLUSHALL without a record, so that client caches are invalidated. */
+async function removeKeys(worker: WorkerThread, { first, end }: ShardRange): Promise<void> {
+  const { access, executor, args, reply, scripting } = worker;
+  const { ctx } = executor;
+  await underAllLatchesSoon(access, () => {
+    const spaces = ctx.spaces.slice(first, end);
+    ctx.heldCount = 0;
+    for (const { shard } of spaces) ctx.held[ctx.heldCount++] = shard;
+    ctx.begin(args, reply, 0, executor.enterShards(), true);
+    for (const { shard } of spaces) access.versions[shard].reset();
+    for (const ks of spaces) for (let db = 0; db < ks.databases; db++) ctx.flush(ks, db);
+    if (first === 0) scripting.store.flushLibraries();
+    executor.publish();
+  });
+  worker.dispatcher.publish();
+}

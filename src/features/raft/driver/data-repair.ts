@@ -1,0 +1,85 @@
+/**
+ * What a node knows and says while it cannot apply a committed round (rule "a bad round costs only a copy").
+ *
+ *   apply fails ─► the data is discarded ─► each answer tells the leader ─► it saves and sends a snapshot ─► the data is loaded
+ */
+import { ADVICE_FOR_BAD_ROUNDS, BadRecordError } from '../../../storage/files/damage.ts';
+import { votersOf } from '../core/members.ts';
+import { NOBODY } from '../core/raft-types.ts';
+import type { ApplyFailure } from '../region-ports.ts';
+import type { DriverContext } from './driver-context.ts';
+
+/** After this many election timeouts without a leader that could help, the node names the way out. */
+const STUCK_ELECTIONS = 5;
+const REMINDER_MS = 60_000;
+
+export class DataRepair {
+  /** Null while the data is sound. */
+  failure: ApplyFailure | null = null;
+  /** Counts the failures since the start. */
+  count = 0;
+  private readonly region: DriverContext;
+  private isReported = false;
+  private remindAtMs = Infinity;
+
+  constructor(region: DriverContext) {
+    this.region = region;
+  }
+
+  /** The data has been discarded because of `failure`. */
+  begin(failure: ApplyFailure): void {
+    this.failure = failure;
+    this.count++;
+    this.isReported = false;
+    this.region.core.failedIndex = failure.index;
+    this.postponeReminder(this.region.host.nowMs());
+  }
+
+  /** Ends the repair if a snapshot at `snapshotIndex` covers the round. */
+  onSnapshot(snapshotIndex: number): void {
+    if (this.failure === null || snapshotIndex < this.failure.index) return;
+    if (!this.isReported) this.report(this.failure);
+    this.region.report(`the snapshot covers round ${this.failure.index}, so the data is repaired`);
+    this.failure = null;
+    this.region.core.failedIndex = 0;
+  }
+
+  /** Writes to the server's log what is due. It ends the node if no other one could ever send a snapshot. */
+  step(nowMs: number): void {
+    const { failure, region } = this;
+    if (failure === null) return;
+    const { core } = region;
+    const { log } = core;
+    // A round can be committed before it is in a file here, and the report names the file.
+    if (log.stored < failure.index && core.canStore) return;
+    const isAlone = log.membersIndex <= log.committed && votersOf(log.members).every((id) => id === core.id);
+    // A node that may not campaign has only the beginning of an inherited log, whose members are those of the past.
+    if (isAlone && core.mayCampaign && log.stored >= failure.index) {
+      const { path, offset } = region.store.locate(failure.index);
+      return region.fail(new BadRecordError(path, offset + failure.offset, failure.message, ADVICE_FOR_BAD_ROUNDS));
+    }
+    if (!this.isReported) this.report(failure);
+    if (core.role === 'follower' && core.leader !== NOBODY) this.postponeReminder(nowMs);
+    if (nowMs < this.remindAtMs) return;
+    this.remindAtMs = nowMs + REMINDER_MS;
+    region.warn(
+      `there is no leader that could repair this node, which cannot apply round ${failure.index}. ` +
+        `Start the members that are down: one may have a snapshot. If none has: ${ADVICE_FOR_BAD_ROUNDS}`,
+    );
+  }
+
+  private postponeReminder(nowMs: number): void {
+    this.remindAtMs = nowMs + STUCK_ELECTIONS * this.region.host.timing.electionMs;
+  }
+
+  private report({ index, offset, message }: ApplyFailure): void {
+    const { core, store } = this.region;
+    const file = index >= store.firstIndex && index <= core.log.stored ? store.locate(index) : null;
+    const place = file === null ? '' : ` (${file.path}, byte ${file.offset + offset})`;
+    this.isReported = true;
+    this.region.warn(
+      `round ${index} cannot be applied${place}: ${message}. This node has discarded its data, and waits for a snapshot of the leader. ` +
+        `If no member can apply the round: ${ADVICE_FOR_BAD_ROUNDS}`,
+    );
+  }
+}

@@ -1,0 +1,209 @@
+/** Takes snapshots and shortens the log; sends snapshots to followers, and installs the leader's. */
+import { DamageError } from '../../../storage/files/damage.ts';
+import { NO_BYTES } from '../core/raft-log.ts';
+import { NOBODY, type SnapshotHead, type SnapshotOffer } from '../core/raft-types.ts';
+import { type Done, SAVE_LATER } from '../region-ports.ts';
+import type { DataDriver } from './data-driver.ts';
+import type { DriverContext } from './driver-context.ts';
+import type { LogWriter } from './log-writer.ts';
+
+const RETRY_ELECTIONS = 5;
+const POSTPONE_MS = 250;
+const NO_DATA = 'this node has discarded its data';
+
+/** A snapshot that does not count yet. */
+interface Draft {
+  readonly path: string;
+  readonly storedBytes: number;
+  readonly waiting: readonly Done[];
+  head: SnapshotHead | null;
+}
+
+export class RegionSnapshots {
+  private readonly region: DriverContext;
+  private readonly writer: LogWriter;
+  private readonly driver: DataDriver;
+  private readonly waiting: Done[] = [];
+  private draft: Draft | null = null;
+  private received: { offer: SnapshotOffer; path: string } | null = null;
+  /** The writer's `storedBytes` at the newest snapshot. */
+  private coveredBytes = 0;
+  private retryAtMs = -Infinity;
+  /** After a save has failed, not even a repair begins another one before this time. */
+  private failedUntilMs = -Infinity;
+  private postponedUntilMs = -Infinity;
+  private sending = 0;
+
+  constructor(region: DriverContext, writer: LogWriter, driver: DataDriver) {
+    this.region = region;
+    this.writer = writer;
+    this.driver = driver;
+  }
+
+  request(done: Done): void {
+    this.waiting.push(done);
+  }
+
+  receive(offer: SnapshotOffer, path: string): void {
+    if (this.received) this.region.store.discard(this.received.path);
+    this.received = { offer, path };
+  }
+
+  step(nowMs: number): void {
+    if (this.received) this.consider(this.received.offer, this.received.path, nowMs);
+    if (this.draft) this.adopt(this.draft);
+    else if (this.driver.repair.failure) for (const done of this.waiting.splice(0)) done(new Error(NO_DATA));
+    else if (this.writer.disk !== 'ok') for (const done of this.waiting.splice(0)) done(this.diskError());
+    else if (this.isDue(nowMs) && this.driver.maySave && this.region.isSettled) this.save();
+    this.send(nowMs);
+  }
+
+  private diskError(): Error {
+    return new Error(this.writer.disk === 'full' ? 'the disk is full' : 'the disk has failed');
+  }
+
+  private get isLogLong(): boolean {
+    return this.writer.storedBytes - this.coveredBytes >= this.region.host.limits.snapshotAfterBytes;
+  }
+
+  private isDue(nowMs: number): boolean {
+    if (nowMs < this.postponedUntilMs) return false;
+    const { core } = this.region;
+    if (this.waiting.length > 0) return true;
+    const snapshotIndex = this.region.store.snapshot?.head.index ?? 0;
+    // Until this snapshot exists, the memory of this node may be the only copy of the data.
+    const failedIndex = core.leadership?.highestFailedIndex(nowMs) ?? 0;
+    if (failedIndex > snapshotIndex) return this.driver.applied >= failedIndex && nowMs >= this.failedUntilMs;
+    if (!this.isLogLong) return false;
+    // a follower that gets the present snapshot will need the rounds behind it
+    if (this.sending > 0 || nowMs < this.retryAtMs) return false;
+    // while the data catches up, a snapshot would cover little of the log
+    return this.driver.applied - snapshotIndex > core.log.lastIndex - this.driver.applied;
+  }
+
+  private save(): void {
+    const { store, core, shards } = this.region;
+    const { storedBytes } = this.writer;
+    const draft: Draft = { path: store.newSnapshotPath(), storedBytes, waiting: this.waiting.splice(0), head: null };
+    this.draft = draft;
+    this.driver.save(
+      draft.path,
+      (position) => {
+        draft.head = position && { ...position, members: core.log.membersAt(position.index), shards };
+      },
+      (error) => {
+        if (error?.message === SAVE_LATER) this.postpone(draft);
+        else if (error) this.drop(draft, error);
+      },
+    );
+  }
+
+  /** A leader's file shows writes that were not committed. It counts only once exactly those rounds are. */
+  private adopt(draft: Draft): void {
+    const { store, core, host } = this.region;
+    const { head } = draft;
+    if (this.driver.isSaving) return;
+    if (head && head.index <= (store.snapshot?.head.index ?? 0)) return this.drop(draft, null);
+    if (!head || !core.log.has(head)) return this.drop(draft, new Error('the leader has changed'));
+    if (this.writer.disk !== 'ok') return this.drop(draft, this.diskError());
+    // A leader's file can cover a round that its own rebuild has failed at. The file is right if its last round is committed.
+    const { failure } = this.driver.repair;
+    if (failure && head.index < failure.index) return this.drop(draft, new Error(NO_DATA));
+    if (core.log.stored < head.index || !this.writer.isFree) return;
+    // `applied` waits for the commit, and for a rebuild, which reads the old snapshot and the rounds behind it
+    if (failure ? core.log.committed < head.index : !this.hasReached(head)) return;
+    if (!this.writer.attempt(() => store.adoptSnapshot(draft.path, head))) return;
+    this.driver.repair.onSnapshot(head.index);
+    this.writer.compact(host.limits.logKeepBytes);
+    this.coveredBytes = draft.storedBytes;
+    this.region.report(`saved a snapshot at round ${head.index}`);
+    this.end(draft, null);
+  }
+
+  private hasReached(head: SnapshotHead): boolean {
+    return this.driver.isValid && this.driver.applied >= head.index;
+  }
+
+  private postpone(draft: Draft): void {
+    const { store, host } = this.region;
+    store.discard(draft.path);
+    this.draft = null;
+    this.waiting.push(...draft.waiting);
+    this.postponedUntilMs = host.nowMs() + POSTPONE_MS;
+  }
+
+  private drop(draft: Draft, error: Error | null): void {
+    const { store, host } = this.region;
+    store.discard(draft.path);
+    this.retryAtMs = host.nowMs() + RETRY_ELECTIONS * host.timing.electionMs;
+    if (error) this.failedUntilMs = host.nowMs() + host.timing.electionMs;
+    if (error) this.region.report(`could not save a snapshot: ${error.message}`);
+    this.end(draft, error);
+  }
+
+  private end(draft: Draft, error: Error | null): void {
+    this.draft = null;
+    this.region.publish();
+    for (const done of draft.waiting) done(error);
+  }
+
+  private send(nowMs: number): void {
+    const { core, store, peers, host } = this.region;
+    const { leadership } = core;
+    if (!leadership || !store.snapshot) return;
+    // transfers that fail and overlap would put off the next snapshot for ever
+    if (this.sending > 0 && this.isLogLong) return;
+    const to = leadership.takeSnapshotReceiver(store.snapshot.head.index, nowMs);
+    if (to === NOBODY) return;
+    const { head, path } = store.snapshot;
+    this.sending++;
+    this.region.report(`sends the snapshot at round ${head.index} to node ${to}`);
+    peers.sendSnapshot({ from: core.id, to, term: core.term, head }, path, (error) => {
+      this.sending--;
+      if (error) this.region.report(`could not send the snapshot to node ${to}: ${error.message}`);
+      else this.retryAtMs = host.nowMs() + host.timing.electionMs;
+      leadership.snapshotEnded(to, error === null, host.nowMs());
+      if (error instanceof DamageError && store.snapshot?.path === path) this.replaceDamaged();
+    });
+  }
+
+  /** Memory still has the data. */
+  private replaceDamaged(): void {
+    if (this.draft || this.waiting.length > 0) return;
+    // only a snapshot at a later round is adopted
+    if (this.driver.mayCut) this.region.core.leadership!.propose('noop', NO_BYTES);
+    this.request(() => {});
+  }
+
+  private consider(offer: SnapshotOffer, path: string, nowMs: number): void {
+    const { core, store } = this.region;
+    const mustWait = this.writer.isWriting || !this.driver.isIdleFollower || this.driver.isSaving;
+    const { head } = offer;
+    // The rounds behind such a snapshot may be acknowledged, so the log stays. It must reach the snapshot on the disk first.
+    const keepsLog = core.failedIndex > 0 && core.failedIndex <= head.index && core.canStore && core.log.has(head);
+    if ((mustWait || (keepsLog && core.log.stored < head.index)) && offer.term >= core.term) return;
+    this.received = null;
+    const isCurrent = offer.to === core.id && offer.term >= core.term;
+    const isNeeded = core.needsSnapshot(offer, nowMs) || (keepsLog && isCurrent);
+    if (!isNeeded || !this.install(head, path, keepsLog)) store.discard(path);
+  }
+
+  private install(head: SnapshotHead, path: string, keepsLog: boolean): boolean {
+    const { core, store } = this.region;
+    // This node has missed splits. The new regions come first, so that no crash leaves this one with shards that its snapshot lacks.
+    while (this.region.shards.end > head.shards.end)
+      if (!this.writer.attempt(() => this.region.splitOff(0))) return false;
+    if (!this.writer.attempt(() => store.adoptSnapshot(path, head))) return false;
+    this.driver.repair.onSnapshot(head.index);
+    if (keepsLog) this.writer.compact(this.region.host.limits.logKeepBytes);
+    else {
+      if (!this.writer.attempt(() => store.resetLog(head.index)))
+        this.writer.giveUp('the old log could not be dropped');
+      core.installed(head);
+    }
+    this.coveredBytes = this.writer.storedBytes;
+    this.driver.needsLoad = true;
+    this.region.report(`installed the leader's snapshot at round ${head.index}`);
+    return true;
+  }
+}

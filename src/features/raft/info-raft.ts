@@ -1,0 +1,93 @@
+/** INFO raft, and INFO replication of a member. */
+
+import type { InfoFields } from '../../engine/stats/info-fields.ts';
+import type { InfoSource } from '../../engine/stats/info-source.ts';
+import {
+  dataAgeMs,
+  followersOf,
+  isReachable,
+  leaderOf,
+  leadsAny,
+  membersOf,
+  openRegions,
+  ownId,
+} from './group-view.ts';
+import { MODE, type RaftWords, type RegionWords, STATUS } from './raft-memory.ts';
+
+const MODE_NAMES = Object.keys(MODE);
+
+function roleIn(raft: RaftWords, region: RegionWords): string {
+  const description = region.description.read();
+  if (description?.role === 'leader') return 'leader';
+  if (!description?.members.nodes.some(({ id, isVoter }) => isVoter && id === ownId(raft))) return 'learner';
+  return description.role === 'follower' ? 'follower' : 'candidate';
+}
+
+function regionFields(raft: RaftWords, region: RegionWords, steadyMs: number): [string, string | number][] {
+  const { status } = region;
+  const description = region.description.read();
+  const nodes = description?.members.nodes ?? [];
+  return Object.entries({
+    role: roleIn(raft, region),
+    state: region.isRepairing ? 'repairing' : MODE_NAMES[region.mode],
+    term: status[STATUS.term],
+    leader_id: status[STATUS.leader],
+    voters: nodes.filter(({ isVoter }) => isVoter).length,
+    learners: nodes.filter(({ isVoter }) => !isVoter).length,
+    last_index: status[STATUS.lastIndex],
+    stored_index: status[STATUS.stored],
+    commit_index: status[STATUS.committed],
+    applied_index: status[STATUS.applied],
+    snapshot_index: status[STATUS.snapshotIndex],
+    data_age_ms: dataAgeMs(region, steadyMs),
+    lease_ms: Math.max(Math.floor(status[STATUS.leaseUntilMs] - steadyMs), 0),
+    disk: description?.disk ?? 'ok',
+    failed_index: description?.failure?.index ?? 0,
+  });
+}
+
+/** The single fields are those of region 0. */
+export function raftSection({ raft, steadyMs, counters }: InfoSource, fields: InfoFields): void {
+  fields.add('raft_enabled', raft === null ? 0 : 1);
+  if (raft === null) return;
+  const regions = openRegions(raft);
+  fields.add('raft_group_id', raft.node.read()?.groupId ?? '');
+  fields.add('raft_node_id', ownId(raft));
+  for (const [name, value] of regionFields(raft, raft.regions[0], steadyMs())) fields.add(`raft_${name}`, value);
+  fields.add('raft_relayed_commands', counters.sum('relayedCommands'));
+  const descriptions = regions.map(({ description }) => description.read());
+  fields.add(
+    'raft_repairs',
+    descriptions.reduce((sum, one) => sum + (one?.repairs ?? 0), 0),
+  );
+  fields.add('raft_repair_reason', descriptions.find((one) => one?.failure)?.failure?.message ?? '');
+  fields.add('raft_regions', regions.length);
+  for (const region of regions) {
+    const shards = `${raft.regionOfShard.indexOf(region.number)}-${raft.regionOfShard.lastIndexOf(region.number)}`;
+    const pairs = regionFields(raft, region, steadyMs()).map((pair) => pair.join('='));
+    fields.add(`raft_region${region.number}`, `shards=${shards},${pairs.join()}`);
+  }
+  for (const { id, host, port, raftPort, isVoter } of membersOf(raft)) {
+    const state = `voter=${+isVoter},reachable=${+isReachable(raft, id)}`;
+    fields.add(`raft_member${id}`, `host=${host},port=${port},raft_port=${raftPort},${state}`);
+  }
+}
+
+/** Clients of Sentinel check the role. Offsets are indexes of region 0. */
+export function memberReplication(raft: RaftWords, fields: InfoFields): void {
+  const { status } = raft.regions[0];
+  const leads = leadsAny(raft, ownId(raft));
+  fields.add('role', leads ? 'master' : 'slave');
+  if (!leads) {
+    const leader = leaderOf(raft);
+    fields.add('master_host', leader?.host ?? '?');
+    fields.add('master_port', leader?.port ?? 0);
+    fields.add('master_link_status', leader === null ? 'down' : 'up');
+    fields.add('slave_repl_offset', status[STATUS.applied]);
+  }
+  const followers = leads ? followersOf(raft).filter(({ id }) => isReachable(raft, id)) : [];
+  fields.add('connected_slaves', followers.length);
+  for (const [i, { host, port }] of followers.entries())
+    fields.add(`slave${i}`, `ip=${host},port=${port},state=online`);
+  fields.add('master_repl_offset', status[STATUS.committed]);
+}

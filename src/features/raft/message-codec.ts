@@ -1,0 +1,108 @@
+/** Raft's messages as bytes: kind, region, the fields of the kind as doubles, and for `append` its rounds. docs/internals/formats.md has the table. */
+import { type Message, ROUND_KINDS, type Round } from './core/raft-types.ts';
+
+/** The bytes are no message. Ends the link, not the server. */
+export class BadMessageError extends Error {}
+
+type FieldsOf<K> = Record<
+  Exclude<keyof Extract<Message, { kind: K }>, 'kind' | 'rounds' | 'failedIndex'>,
+  'number' | 'flag'
+>;
+
+const ENVELOPE = { from: 'number', to: 'number', term: 'number' } as const;
+/** The order of kinds and fields is the format. */
+const FIELDS: { [K in Message['kind']]: FieldsOf<K> } = {
+  vote: { ...ENVELOPE, isPreVote: 'flag', isTransfer: 'flag', lastIndex: 'number', lastTerm: 'number' },
+  voted: { ...ENVELOPE, isPreVote: 'flag', isGranted: 'flag' },
+  append: {
+    ...ENVELOPE,
+    previousIndex: 'number',
+    previousTerm: 'number',
+    committed: 'number',
+    number: 'number',
+    stamp: 'number',
+  },
+  appended: { ...ENVELOPE, rejected: 'number', index: 'number', number: 'number', stamp: 'number' },
+  timeoutNow: ENVELOPE,
+  transfer: ENVELOPE,
+};
+const KINDS = Object.keys(FIELDS);
+const LAYOUTS = Object.values(FIELDS).map((fields) =>
+  Object.entries(fields).map(([name, form], i) => ({ name, isFlag: form === 'flag', at: 2 + 8 * i })),
+);
+const ROUND = { kind: 0, term: 1, length: 7, bytes: 13 } as const;
+
+function headBytes(kind: number): number {
+  return 2 + 8 * LAYOUTS[kind].length;
+}
+
+/** The message is the parts one after the other. The bytes of rounds are not copied. */
+export function encodeMessage(region: number, message: Message): Uint8Array[] {
+  const kind = KINDS.indexOf(message.kind);
+  const head = Buffer.allocUnsafe(headBytes(kind));
+  head[0] = kind;
+  head[1] = region;
+  for (const { name, at } of LAYOUTS[kind]) head.writeDoubleLE(Number(message[name as keyof Message]), at);
+  const parts: Uint8Array[] = [head];
+  if (message.kind === 'append') for (const round of message.rounds) parts.push(encodeRoundHead(round), round.bytes);
+  else if (message.kind === 'appended' && message.failedIndex !== undefined)
+    parts.push(encodeNumber(message.failedIndex));
+  return parts;
+}
+
+function encodeNumber(value: number): Buffer {
+  const bytes = Buffer.allocUnsafe(8);
+  bytes.writeDoubleLE(value);
+  return bytes;
+}
+
+function decodeNumber(bytes: Buffer, offset: number, name: string): number {
+  const value = bytes.readDoubleLE(offset);
+  if (!Number.isSafeInteger(value) || value < 0) throw new BadMessageError(`a message has ${value} as ${name}`);
+  return value;
+}
+
+function encodeRoundHead({ kind, term, bytes }: Round): Buffer {
+  const head = Buffer.allocUnsafe(ROUND.bytes);
+  head[ROUND.kind] = ROUND_KINDS.indexOf(kind);
+  head.writeUIntLE(term, ROUND.term, 6);
+  head.writeUIntLE(bytes.length, ROUND.length, 6);
+  return head;
+}
+
+export function regionOfMessage(bytes: Buffer): number {
+  return bytes[1];
+}
+
+/** The bytes of its rounds are parts of `bytes`. Throws BadMessageError. */
+export function decodeMessage(bytes: Buffer): Message {
+  const kind = bytes[0];
+  if (!(kind < KINDS.length)) throw new BadMessageError('a message has an unknown kind');
+  const end = headBytes(kind);
+  const hasRounds = KINDS[kind] === 'append';
+  const hasFailedIndex = KINDS[kind] === 'appended' && bytes.length === end + 8;
+  if (hasRounds || hasFailedIndex ? bytes.length < end : bytes.length !== end)
+    throw new BadMessageError('a message has a wrong length');
+  const message: Record<string, unknown> = { kind: KINDS[kind] };
+  for (const { name, isFlag, at } of LAYOUTS[kind]) {
+    const value = decodeNumber(bytes, at, name);
+    message[name] = isFlag ? value !== 0 : value;
+  }
+  if (hasFailedIndex) message['failedIndex'] = decodeNumber(bytes, end, 'failedIndex');
+  if (hasRounds) message['rounds'] = decodeRounds(bytes, end, message['previousIndex'] as number);
+  return message as unknown as Message;
+}
+
+function decodeRounds(bytes: Buffer, at: number, previousIndex: number): Round[] {
+  const rounds: Round[] = [];
+  while (at < bytes.length) {
+    const start = at + ROUND.bytes;
+    const end = start > bytes.length ? start : start + bytes.readUIntLE(at + ROUND.length, 6);
+    const kind = ROUND_KINDS.at(bytes[at + ROUND.kind]);
+    if (end > bytes.length || kind === undefined) throw new BadMessageError('a message has a malformed round');
+    const term = bytes.readUIntLE(at + ROUND.term, 6);
+    rounds.push({ index: previousIndex + 1 + rounds.length, term, kind, bytes: bytes.subarray(start, end) });
+    at = end;
+  }
+  return rounds;
+}

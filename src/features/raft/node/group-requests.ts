@@ -1,0 +1,148 @@
+/** What operators and other nodes ask of a member: changes of the members and of the leader. */
+import { pause } from '../../../env/pauses.ts';
+import { memberOf } from '../core/members.ts';
+import { type Member, NOBODY, type NodeAddress, type NodeId } from '../core/raft-types.ts';
+import type { RaftRequest } from '../raft-requests.ts';
+import type { Region } from '../region.ts';
+import type { Done } from '../region-ports.ts';
+import { callLeader, type Invitation, type LeaderCall } from './leader-calls.ts';
+import { isSameAddress, ownAddress } from './own-address.ts';
+import type { RaftThread } from './raft-thread.ts';
+
+const POLL_MS = 5;
+/** Election timeouts that a request waits for a step. */
+const PATIENCE = 10;
+const NO_LEADER = 'the group has no leader';
+
+function finished(begin: (done: Done) => void): Promise<void> {
+  return new Promise((resolve, reject) => begin((error) => (error === null ? resolve() : reject(error))));
+}
+
+export class GroupRequests {
+  private readonly thread: RaftThread;
+  private isAnnouncing = false;
+
+  constructor(thread: RaftThread) {
+    this.thread = thread;
+  }
+
+  /** Region 0, whose leader decides on the members. */
+  private get first(): Region {
+    return this.thread.regions.all[0];
+  }
+
+  private get leader(): Member | undefined {
+    const { members, leader } = this.first.status;
+    return memberOf(members, leader);
+  }
+
+  /** Returns the reply, or undefined for OK. Rejects with the reason of a refusal. */
+  async answer(request: RaftRequest): Promise<string | undefined> {
+    if (request.kind === 'join') return this.invite();
+    if (request.kind === 'compact') await this.compact();
+    else if (request.kind === 'forget') await this.forget(request.node);
+    else if (request.kind === 'hand-over') await this.askLeader({ kind: 'hand-over' });
+    else await this.takeOver();
+  }
+
+  private invite(): string {
+    const { leader } = this;
+    if (leader === undefined) return `-CLUSTERDOWN ${NO_LEADER}\r\n`;
+    const isAlone = this.first.status.members.nodes.length === 1 && leader.id === this.thread.id;
+    const mayLackAddress = isAlone && this.thread.settings.text('cluster-announce-ip') === '';
+    const json = JSON.stringify({
+      group: this.thread.data.identity.group,
+      leader,
+      mayLackAddress,
+    } satisfies Invitation);
+    return `$${json.length}\r\n${json}\r\n`;
+  }
+
+  /** One after the other, because the process writes one snapshot at a time. */
+  private async compact(): Promise<void> {
+    const errors: Error[] = [];
+    for (const region of [...this.thread.regions.all])
+      await finished((done) => region.saveSnapshot(done)).catch((error: Error) => errors.push(error));
+    if (errors.length > 0) throw errors[0];
+  }
+
+  private async forget(node: NodeId): Promise<void> {
+    const { regions, id } = this.thread;
+    await this.askLeader({ kind: 'remove', node });
+    // a removed node may not hear of the other regions
+    const isGone = () => node === id || regions.all.every(({ status }) => !memberOf(status.members, node));
+    if (!(await this.until(isGone))) throw new Error('the node is removed, but some regions have not followed yet');
+  }
+
+  /** The other regions follow region 0 by themselves. */
+  private async takeOver(): Promise<void> {
+    const { thread } = this;
+    await finished((done) => this.first.takeOver(done));
+    if (thread.gathersLeaders()) await this.until(() => thread.regions.all.every(({ status }) => status.serves));
+  }
+
+  /** Tells the leader if the settings give this node another address than the group knows. Call it regularly. */
+  announceAddress(): void {
+    const { id, settings, timing } = this.thread;
+    const known = memberOf(this.first.status.members, id);
+    if (known === undefined || this.isAnnouncing) return;
+    const address = ownAddress(settings, known.host);
+    if (isSameAddress(address, known)) return;
+    this.isAnnouncing = true;
+    this.askLeader({ kind: 'move', node: id, address })
+      .catch(({ message }: Error) => {
+        this.thread.warn(`The group does not know the new address of this node yet: ${message}`);
+        return pause(timing.electionMs);
+      })
+      .finally(() => (this.isAnnouncing = false));
+  }
+
+  /** Before the end: gives the rounds of a leader without a successor the time to commit. */
+  async finishRounds(): Promise<void> {
+    const { regions } = this.thread;
+    regions.wake();
+    await pause(POLL_MS);
+    await this.until(
+      () => regions.all.every(({ status }) => !status.serves || status.committed === status.lastIndex),
+      1,
+    );
+  }
+
+  private async askLeader(call: LeaderCall): Promise<void> {
+    const { network, id } = this.thread;
+    const isUsable = (leader?: Member) =>
+      leader !== undefined && (leader.id === id || network.links.isLinked(leader.id));
+    if (!(await this.until(() => isUsable(this.leader)))) throw new Error(NO_LEADER);
+    const leader = this.leader!;
+    return leader.id === id ? this.carryOut(call) : callLeader(network.port, leader, call);
+  }
+
+  /** On the leader. `seen`: its address on the connection of the caller. */
+  async carryOut(call: LeaderCall, seen?: string): Promise<void> {
+    const { first } = this;
+    if (call.kind === 'hand-over') return finished((done) => first.handOver(NOBODY, done));
+    if (call.kind === 'remove') return finished((done) => first.removeMember(call.node, done));
+    if (call.kind === 'add') await this.prepareFor(call.node, call.address, seen);
+    else if (!memberOf(first.status.members, call.node)) throw new Error('the node is not a member');
+    return finished((done) => first.addMember(call.node, call.address, done));
+  }
+
+  private async prepareFor(node: NodeId, address: NodeAddress, seen?: string): Promise<void> {
+    const { first, thread } = this;
+    const { nodes } = first.status.members;
+    if (nodes.some(({ id }) => id === node)) throw new Error(`there is a node ${node} already`);
+    // the founder learns here by which address others reach it
+    if (nodes.length === 1)
+      await finished((done) => first.addMember(thread.id, ownAddress(thread.settings, seen), done));
+    const earlierAttempts = nodes.filter((other) => !other.isVoter && isSameAddress(other, address));
+    for (const { id } of earlierAttempts) await finished((done) => first.removeMember(id, done));
+  }
+
+  /** False: the time is over. */
+  private async until(condition: () => boolean, elections = PATIENCE): Promise<boolean> {
+    const { nowMs, timing } = this.thread;
+    for (const endMs = nowMs() + elections * timing.electionMs; !condition(); await pause(POLL_MS))
+      if (nowMs() > endMs) return false;
+    return true;
+  }
+}

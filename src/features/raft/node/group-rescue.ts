@@ -1,0 +1,77 @@
+/** `raft-rescue`: one survivor of a group becomes a new group. The new id keeps the old members away, should they come back. */
+import { promisify } from 'node:util';
+import type { SettingsStore } from '../../../config/settings-store.ts';
+import { systemFiles } from '../../../env/files.ts';
+import { encodeMembers } from '../core/members.ts';
+import { NOBODY } from '../core/raft-types.ts';
+import { isRegionFilled, restoreLog } from '../driver/restore-log.ts';
+import { childOfSplit } from '../region-layout.ts';
+import type { RegionStore } from '../region-ports.ts';
+import { type NodeIdentity, newGroupKeys, writeIdentity } from '../store/node-identity.ts';
+import { RaftStartError } from './group-join.ts';
+import { NodeStores } from './node-stores.ts';
+import { ownAddress } from './own-address.ts';
+
+/** Returns the identity that counts now. The setting may stay: it names the old group, so it works only once. */
+export async function rescueIfWanted(
+  folder: string,
+  identity: NodeIdentity,
+  settings: SettingsStore,
+  log: (text: string) => void,
+): Promise<NodeIdentity> {
+  const from = settings.text('raft-rescue');
+  if (from === identity.group.id) {
+    checkRegions(new NodeStores(folder, identity, settings), identity.group.shards);
+    // first: the old group must never see the changed logs
+    identity = { ...identity, group: { ...identity.group, ...newGroupKeys() }, rescue: { from, isDone: false } };
+    writeIdentity(systemFiles, folder, identity);
+  }
+  const { rescue, group } = identity;
+  if (from !== '' && from !== rescue?.from)
+    throw new RaftStartError(`raft-rescue names another group than ${group.id}`);
+  if (rescue === undefined || rescue.isDone) return identity;
+  await dropOtherMembers(folder, identity, settings);
+  const rescued = { ...identity, rescue: { ...rescue, isDone: true } };
+  writeIdentity(systemFiles, folder, rescued);
+  log(`This node has left the group ${rescue.from}. Writes that had not reached it are lost.`);
+  return rescued;
+}
+
+/** `splits`: those behind the snapshot, as the index by the number of the new region. */
+function readLog(store: RegionStore): { lastIndex: number; lastTerm: number; splits: Map<number, number> } {
+  const splits = new Map<number, number>();
+  const { lastIndex, lastTerm } = restoreLog(store, (round) => {
+    if (round.kind === 'split') splits.set(childOfSplit(round), round.index);
+  });
+  return { lastIndex, lastTerm, splits };
+}
+
+function checkRegions(stores: NodeStores, shardCount: number): void {
+  for (const region of stores.regionNumbers().slice(1)) {
+    const store = stores.open(region);
+    const isFilled = isRegionFilled(store, region, shardCount);
+    store.close();
+    if (!isFilled)
+      throw new RaftStartError(`This member lacks the keys of region ${region}. Use raft-rescue on another one.`);
+  }
+}
+
+async function dropOtherMembers(folder: string, identity: NodeIdentity, settings: SettingsStore): Promise<void> {
+  const stores = new NodeStores(folder, identity, settings);
+  const bytes = encodeMembers({ nodes: [{ id: identity.node, ...ownAddress(settings), isVoter: true }] });
+  const regions = stores.regionNumbers();
+  for (const region of regions) {
+    const store = stores.open(region);
+    const { lastIndex, lastTerm, splits } = readLog(store);
+    // a region that split off after the rescue would inherit the old members, and never elect a leader
+    for (const [child, index] of splits) {
+      if (regions.includes(child)) continue;
+      store.fork(child, index);
+      regions.push(child);
+    }
+    const term = Math.max(store.vote.term, lastTerm) + 1;
+    store.saveVote({ term, votedFor: NOBODY });
+    await promisify(store.append.bind(store))([{ index: lastIndex + 1, term, kind: 'members', bytes }]);
+    store.close();
+  }
+}

@@ -1,0 +1,130 @@
+/** The Raft port of a node, and the peers of its regions. */
+
+import { listenTcp } from '../../../server/net/listener.ts';
+import { transportOf } from '../../../server/net/peer-transport.ts';
+import type { Message, NodeId } from '../core/raft-types.ts';
+import type { FrameSocket } from '../peers/frame-socket.ts';
+import type { Hello } from '../peers/peer-handshake.ts';
+import { heartbeatOf } from '../peers/peer-link.ts';
+import { PeerLinks } from '../peers/peer-links.ts';
+import { PeerPort } from '../peers/peer-port.ts';
+import { receiveSnapshotFile, type SnapshotNotice, sendSnapshot } from '../peers/snapshot-transfer.ts';
+import type { Peers } from '../region-ports.ts';
+import type { LeaderCall } from './leader-calls.ts';
+import { listenOptions, raftPort } from './own-address.ts';
+import type { RaftThread } from './raft-thread.ts';
+
+export class NodeNetwork {
+  readonly port: PeerPort;
+  readonly links: PeerLinks;
+  private readonly thread: RaftThread;
+  /** By region and addressee: the last `append` or `appended`. */
+  private readonly lastSent = new Map<number, Map<NodeId, Message>>();
+  private repeatAtMs = 0;
+
+  constructor(thread: RaftThread) {
+    this.thread = thread;
+    this.port = new PeerPort(thread.data.identity, transportOf(thread.settings));
+    this.links = new PeerLinks(
+      this.port,
+      (region, message) => this.receive(region, message),
+      (text) => {
+        thread.log(text);
+        thread.publishNode();
+      },
+    );
+    thread.settings.onChange(() => this.renewTransport());
+  }
+
+  /** CONFIG SET may have brought new certificates. */
+  private renewTransport(): void {
+    try {
+      this.port.transport = transportOf(this.thread.settings);
+    } catch (error) {
+      this.thread.warn(`Raft keeps its old certificates: ${(error as Error).message}`);
+    }
+  }
+
+  async listen(): Promise<void> {
+    const { settings } = this.thread;
+    await listenTcp(
+      listenOptions(settings, raftPort(settings)),
+      (socket) => this.port.accept(socket, (frames, hello) => this.serve(frames, hello)),
+      (text) => this.thread.warn(text),
+    );
+  }
+
+  peersOf(region: number): Peers {
+    const { links, port } = this;
+    const lastSent = new Map<NodeId, Message>();
+    this.lastSent.set(region, lastSent);
+    return {
+      send: (message) => {
+        if (message.kind === 'append' || message.kind === 'appended') lastSent.set(message.to, message);
+        this.send(region, message);
+      },
+      setMembers: (members) => links.setMembers(region, members),
+      sendSnapshot(offer, path, done) {
+        const member = links.member(offer.to);
+        if (member === undefined) return done(new Error('the node is not a member'));
+        sendSnapshot(() => port.dial(member, 'snapshot'), region, offer, path).then(() => done(null), done);
+      },
+    };
+  }
+
+  /** During long work. A repeated message is always safe, and keeps the other side from an election or from stepping down. */
+  repeatHeartbeats(): void {
+    const { nowMs, timing, regions } = this.thread;
+    if (nowMs() < this.repeatAtMs) return;
+    this.repeatAtMs = nowMs() + timing.heartbeatMs;
+    for (const { number, status } of regions.all) {
+      for (const message of this.lastSent.get(number)!.values()) {
+        if (message.kind !== 'append') this.send(number, message);
+        else if (status.role === 'leader') this.send(number, heartbeatOf(message));
+      }
+    }
+  }
+
+  /** It still stores rounds and votes for others. */
+  private get mustNotLead(): boolean {
+    return this.thread.isStuck || this.thread.regions.isRetiring;
+  }
+
+  /** A stuck leader cannot hand over, because that needs the latches. So it falls silent, and the others elect a new one. */
+  private send(region: number, message: Message): void {
+    const { kind } = message;
+    const isHeldBack =
+      kind === 'append' ? this.thread.isStuck : (kind === 'vote' || kind === 'transfer') && this.mustNotLead;
+    if (!isHeldBack) this.links.send(region, message);
+  }
+
+  private receive(region: number, message: Message): void {
+    if (message.kind !== 'timeoutNow' || !this.mustNotLead) this.thread.regions.get(region)?.receive(message);
+  }
+
+  private serve(frames: FrameSocket, { from, purpose }: Hello): void {
+    if (purpose === 'link') return this.links.add(from, frames);
+    (purpose === 'snapshot' ? this.receiveSnapshot(frames) : this.answerCall(frames)).then(
+      () => frames.sendJson({}),
+      ({ message }: Error) => frames.refuse(message),
+    );
+  }
+
+  private async answerCall(frames: FrameSocket): Promise<void> {
+    await this.thread.requests.carryOut(await frames.nextJson<LeaderCall>(), frames.socket.localAddress);
+  }
+
+  private async receiveSnapshot(frames: FrameSocket): Promise<void> {
+    const { region: number, offer, bytes } = await frames.nextJson<SnapshotNotice>();
+    const region = this.thread.regions.get(number);
+    if (region === undefined) throw new Error(`the node does not know region ${number} yet`);
+    const path = region.store.newSnapshotPath();
+    try {
+      await receiveSnapshotFile(frames, bytes, path);
+    } catch (error) {
+      region.store.discard(path);
+      throw error;
+    }
+    region.receiveSnapshot(offer, path);
+  }
+}

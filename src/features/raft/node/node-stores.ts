@@ -1,0 +1,67 @@
+/** The stores of all regions of a node, and their limits by the settings. */
+import { promisify } from 'node:util';
+import type { SettingsStore } from '../../../config/settings-store.ts';
+import { foundGroup } from '../found-group.ts';
+import type { RegionLimits } from '../region-ports.ts';
+import { FileStore, type StoreParts } from '../store/file-store.ts';
+import { type NodeIdentity, storedRegions, writeIdentity } from '../store/node-identity.ts';
+import { ownAddress } from './own-address.ts';
+import { ThreadDisk } from './thread-disk.ts';
+
+const MOST_SEGMENT_BYTES = 16 * 2 ** 20;
+/** The disk gets space back by whole segments. */
+const SEGMENTS_PER_SNAPSHOT = 4;
+
+export class NodeStores implements StoreParts, RegionLimits {
+  readonly disk = new ThreadDisk();
+  readonly folder: string;
+  readonly salt: number;
+  private readonly identity: NodeIdentity;
+  private readonly settings: SettingsStore;
+  private readonly stores: FileStore[] = [];
+
+  constructor(folder: string, identity: NodeIdentity, settings: SettingsStore) {
+    this.folder = folder;
+    this.salt = identity.salt;
+    this.identity = identity;
+    this.settings = settings;
+  }
+
+  /** Writes the files of a new group with the keys of the RDB file `data`. */
+  async found(data: string | null): Promise<void> {
+    const { node, group } = this.identity;
+    const store = new FileStore(this, 0);
+    await promisify(foundGroup)(store, node, ownAddress(this.settings), group.shards, data);
+    store.close();
+    writeIdentity(this.disk.files, this.folder, this.identity);
+  }
+
+  regionNumbers(): number[] {
+    return storedRegions(this.disk.files, this.folder);
+  }
+
+  open(region: number): FileStore {
+    const store = new FileStore(this, region);
+    this.stores.push(store);
+    return store;
+  }
+
+  seal(): void {
+    for (const store of this.stores) store.seal();
+  }
+
+  segmentBytes(): number {
+    return Math.min(Math.ceil(this.snapshotAfterBytes / SEGMENTS_PER_SNAPSHOT), MOST_SEGMENT_BYTES);
+  }
+
+  /** Grows with the data, so snapshots at most double what is written. */
+  get snapshotAfterBytes(): number {
+    let bytes = this.settings.number('raft-snapshot-after');
+    for (const store of this.stores) bytes = Math.max(bytes, store.snapshotBytes);
+    return bytes;
+  }
+
+  get logKeepBytes(): number {
+    return this.settings.number('raft-log-keep');
+  }
+}

@@ -1,0 +1,40 @@
+/** Where a node listens for the other members, and which address it gives them. */
+import { mainPort } from '../../../config/listeners.ts';
+import type { SettingsStore } from '../../../config/settings-store.ts';
+import type { ListenOptions } from '../../../server/net/listener.ts';
+import type { NodeAddress } from '../core/raft-types.ts';
+
+const PORT_DISTANCE = 10_000;
+const ANY_ADDRESS = ['*', '::*', '0.0.0.0', '::'];
+
+export function raftPort(settings: SettingsStore): number {
+  return settings.number('raft-port') || mainPort(settings) + PORT_DISTANCE;
+}
+
+/** The port for clients that the other members use, too. */
+export function clientPortSetting(settings: SettingsStore): 'port' | 'tls-port' {
+  return settings.flag('tls-cluster') ? 'tls-port' : 'port';
+}
+
+export function listenOptions(settings: SettingsStore, port: number): ListenOptions {
+  return { bind: settings.text('bind').split(' '), port, backlog: settings.number('tcp-backlog'), keepAliveSeconds: 0 };
+}
+
+/** `seen`: the address of this node on a connection with a member. It counts unless the settings say otherwise. */
+export function ownAddress(settings: SettingsStore, seen = '127.0.0.1'): NodeAddress {
+  const bound = settings
+    .text('bind')
+    .split(' ')
+    .map((address) => address.replace(/^-/, ''));
+  const listensThere = bound.some((address) => address === seen || ANY_ADDRESS.includes(address));
+  const portSetting = clientPortSetting(settings);
+  return {
+    host: settings.text('cluster-announce-ip') || (listensThere ? seen : bound[0]),
+    port: settings.number(`cluster-announce-${portSetting}`) || settings.number(portSetting),
+    raftPort: settings.number('cluster-announce-bus-port') || raftPort(settings),
+  };
+}
+
+export function isSameAddress(a: NodeAddress, b: NodeAddress): boolean {
+  return a.host === b.host && a.port === b.port && a.raftPort === b.raftPort;
+}

@@ -1,0 +1,87 @@
+/** Raft as the acceptor sees it: starts the Raft thread, passes requests to it, and stops it. */
+
+import { Worker } from 'node:worker_threads';
+import { systemFiles } from '../../../env/files.ts';
+import { pause } from '../../../env/pauses.ts';
+import { threadUrl } from '../../../env/thread-url.ts';
+import type { Acceptor } from '../../../server/main/acceptor.ts';
+import { RegionTasks } from '../data/region-tasks.ts';
+import type { NodeIdentity } from '../store/node-identity.ts';
+import type { FromRaftThread, RaftThreadData, ThreadRequest, ToRaftThread } from './raft-thread-messages.ts';
+
+/** A disk that hangs must not hold up the shutdown: all that was acknowledged is stored. */
+const SHUTDOWN_STEP_MS = 10_000;
+
+export class RaftNode {
+  readonly identity: NodeIdentity;
+  /** It makes a new group, with the data that the directory has. */
+  readonly founds: boolean;
+  private readonly folder: string;
+  private readonly waiting = new Map<number, (reply: string) => void>();
+  private thread: Worker | null = null;
+  private isOpen = false;
+  private requests = 0;
+
+  constructor(folder: string, identity: NodeIdentity, founds: boolean) {
+    this.folder = folder;
+    this.identity = identity;
+    this.founds = founds;
+  }
+
+  /** The workers run, and have loaded the data of a founder. */
+  async start(acceptor: Acceptor): Promise<void> {
+    const { memory, settings, startup, supervisor } = acceptor;
+    const { folder } = this;
+    const shards = memory.shared.shards.length;
+    if (settings.number('raft-regions') > shards)
+      startup.fatal(`raft-regions is more than the ${shards} shards. A new group takes their number from --shards.`);
+    const tasks = new RegionTasks(acceptor);
+    const { ports } = tasks;
+    const founding = this.founds ? { data: await this.saveOldData(tasks, acceptor) } : null;
+    const identity = { ...this.identity, group: { ...this.identity.group, shards } };
+    this.thread = new Worker(threadUrl('raft'), {
+      ...{ name: 'skein-raft', trackUnmanagedFds: false, transferList: Object.values(ports) },
+      workerData: { memory, ports, folder, identity, founding } satisfies RaftThreadData,
+    });
+    supervisor.watch(this.thread, 'the Raft thread', () => false);
+    this.thread.on('message', (message: FromRaftThread) => this.onMessage(message, acceptor));
+    await this.send({ kind: 'start' });
+    this.isOpen = true;
+  }
+
+  private async saveOldData(tasks: RegionTasks, { log, startup }: Acceptor): Promise<string | null> {
+    const path = `${this.folder}/first-data.rdb`;
+    systemFiles.remove(path);
+    const failed = (error: unknown) => startup.fail('The group cannot be made', error);
+    if (!(await tasks.saveOldData(path).catch(failed))) return null;
+    log.line('notice', 'The new group begins with the data of this directory. Its old files are not used again.');
+    return path;
+  }
+
+  async ask(request: ThreadRequest): Promise<string> {
+    return this.isOpen ? this.send(request) : '-LOADING Raft is not running yet\r\n';
+  }
+
+  /** Returns null, or why it failed. */
+  async compactLogs(): Promise<string | null> {
+    return /^-\w+ (.*)/.exec(await this.ask({ kind: 'compact' }))?.[1] ?? null;
+  }
+
+  /** A step of the shutdown, see ThreadRequest. */
+  async shutdownStep(kind: 'retire' | 'resume' | 'stop'): Promise<void> {
+    await Promise.race([this.ask({ kind }), pause(SHUTDOWN_STEP_MS)]);
+  }
+
+  private send(request: ThreadRequest): Promise<string> {
+    const id = ++this.requests;
+    this.thread!.postMessage({ id, request } satisfies ToRaftThread);
+    return new Promise((resolve) => this.waiting.set(id, resolve));
+  }
+
+  private onMessage(message: FromRaftThread, { log, startup }: Acceptor): void {
+    if (message.kind === 'log') return log.line(message.level, message.text);
+    if (message.kind === 'fatal') return startup.fatal(message.text);
+    this.waiting.get(message.id)!(message.reply);
+    this.waiting.delete(message.id);
+  }
+}

@@ -1,0 +1,161 @@
+/** What a member must know before the shared memory is created: who it is, and the facts of its group. */
+
+import { chmodSync, constants, statSync } from 'node:fs';
+import { resolve } from 'node:path';
+import { missingPortError } from '../../../config/listeners.ts';
+import type { LoadedSettings } from '../../../config/settings-parser.ts';
+import { EXCLUDED_BY_RAFT, raftFolder } from '../../../config/settings-raft.ts';
+import { SettingsStore } from '../../../config/settings-store.ts';
+import { settingByName } from '../../../config/settings-table.ts';
+import { OWNER_ONLY, systemFiles } from '../../../env/files.ts';
+import type { Host } from '../../../env/host.ts';
+import { random32 } from '../../../env/random.ts';
+import { Startup } from '../../../server/main/startup.ts';
+import { listenTcp } from '../../../server/net/listener.ts';
+import { transportOf } from '../../../server/net/peer-transport.ts';
+import { TlsSettingsError } from '../../../server/net/tls-material.ts';
+import { placeOf } from '../../../server/persistence/data-directory.ts';
+import { claimFolder } from '../../../server/persistence/folder-claim.ts';
+import { TOP_MANIFEST } from '../../../storage/files/data-set.ts';
+import { findRedisJournal } from '../../../storage/files/redis-files.ts';
+import { prepareNewFolder } from '../store/file-store.ts';
+import {
+  type GroupFacts,
+  IDENTITY_FILE,
+  type NodeIdentity,
+  newGroupKeys,
+  newNodeId,
+  readIdentity,
+  writeIdentity,
+} from '../store/node-identity.ts';
+import { joinGroup, RaftStartError } from './group-join.ts';
+import { rescueIfWanted } from './group-rescue.ts';
+import { clientPortSetting, listenOptions, raftPort } from './own-address.ts';
+import { RaftNode } from './raft-node.ts';
+
+/** Returns the node, and the settings with what its group has fixed. Ends the server if it cannot be a member. */
+export async function prepareRaft(
+  given: LoadedSettings,
+  host: Host,
+): Promise<{ loaded: LoadedSettings; raft: RaftNode }> {
+  const settings = new SettingsStore(SettingsStore.create(given.values));
+  const startedIn = process.cwd();
+  // enters `dir`: the paths of certificates may be relative to it
+  const startup = new Startup(settings, host, given.configFile === '');
+  try {
+    const raft = await findNode(given, settings, host, (text) => startup.log.line('notice', text));
+    const values = new Map([...given.values, ...fixedSettings(raft.identity.group)]);
+    host.enterDirectory(startedIn);
+    return { loaded: { ...given, values }, raft };
+  } catch (error) {
+    if (error instanceof RaftStartError || error instanceof TlsSettingsError) startup.fatal(error.message);
+    return startup.fail('Raft cannot start', error);
+  }
+}
+
+async function findNode(
+  given: LoadedSettings,
+  settings: SettingsStore,
+  host: Host,
+  log: (text: string) => void,
+): Promise<RaftNode> {
+  const folder = raftFolder(settings.path('dir'));
+  const problem = conflictOf(settings) ?? claimFolder({ ...placeOf(settings), folder }, host);
+  if (problem !== null) throw new RaftStartError(problem);
+  // certificates and ports must work before the group hears of this node
+  transportOf(settings);
+  await probePort(settings, clientPortSetting(settings), settings.number(clientPortSetting(settings)));
+  await probePort(settings, 'raft-port', raftPort(settings));
+  const stored = readIdentity(systemFiles, folder);
+  if (stored !== null) {
+    checkFit(given, stored.group);
+    protectIdentity(`${folder}/${IDENTITY_FILE}`, log);
+    return new RaftNode(folder, await rescueIfWanted(folder, stored, settings, log), false);
+  }
+  if (settings.text('raft-rescue') !== '') throw new RaftStartError(`raft-rescue finds no member in ${folder}`);
+  const founds = settings.text('raft-join') === '';
+  if (!founds) refuseOldData(settings);
+  prepareNewFolder(systemFiles, folder);
+  // the identity has the secret of the group
+  chmodSync(folder, 0o700);
+  if (founds) return new RaftNode(folder, newIdentity(settings), true);
+  const identity = { ...(await joinGroup(settings, (group) => checkFit(given, group), log)), salt: random32() };
+  writeIdentity(systemFiles, folder, identity);
+  return new RaftNode(folder, identity, false);
+}
+
+/** Earlier versions let everybody read this file, which has the secret of the group. */
+function protectIdentity(path: string, log: (text: string) => void): void {
+  try {
+    if ((statSync(path).mode & constants.S_IROTH) !== 0) chmodSync(path, OWNER_ONLY);
+  } catch (error) {
+    log(
+      `WARNING: ${path} has the secret of the group, and its mode could not be set to 0600: ${(error as Error).message}`,
+    );
+  }
+}
+
+function conflictOf(settings: SettingsStore): string | null {
+  const excluded = EXCLUDED_BY_RAFT.find((name) => settings.value(name) !== settingByName(name)!.defaultValue);
+  if (excluded !== undefined) return `The settings raft and ${excluded} exclude each other`;
+  const missingPort = missingPortError(settings);
+  if (missingPort !== null) return missingPort;
+  return raftPort(settings) > 65535 ? 'The port is too high for the default of raft-port. Set raft-port.' : null;
+}
+
+async function probePort(settings: SettingsStore, name: string, port: number): Promise<void> {
+  try {
+    for (const server of await listenTcp(
+      listenOptions(settings, port),
+      (socket) => socket.destroy(),
+      () => {},
+    ))
+      server.close();
+  } catch (error) {
+    const { message } = error as Error;
+    throw new RaftStartError(`Failed listening on port ${port}: ${message}. Choose another port with --${name}.`);
+  }
+}
+
+function refuseOldData(settings: SettingsStore): void {
+  const place = placeOf(settings);
+  const paths = [`${place.folder}/${TOP_MANIFEST}`, resolve(place.parent, settings.path('dbfilename'))];
+  const found = paths.find(systemFiles.exists) ?? findRedisJournal(place)?.what;
+  if (found === undefined) return;
+  throw new RaftStartError(
+    `A node that joins gets the data of its group, but there is other data: ${found}. Choose another dir, or move it away. ` +
+      'To make a new group with this data, use --raft yes in place of --raft-join.',
+  );
+}
+
+/** The number of shards may still be 0: `RaftNode.start` knows it. */
+function newIdentity(settings: SettingsStore): NodeIdentity {
+  const group: GroupFacts = {
+    ...newGroupKeys(),
+    hashKey: [random32() | 0, random32() | 0],
+    ...{ shards: settings.number('shards'), databases: settings.number('databases') },
+    electionMs: settings.number('raft-election-timeout'),
+    rules: settings.text('durability-rule'),
+  };
+  return { group, node: newNodeId(), salt: random32() };
+}
+
+function fixedSettings({ shards, databases, electionMs, rules = '' }: GroupFacts) {
+  return [
+    ['shards', shards],
+    ['databases', databases],
+    ['raft-election-timeout', electionMs],
+    ['durability-rule', rules],
+  ] as const;
+}
+
+/** Settings that are left at their defaults follow the group. Others must agree with it. */
+function checkFit({ values }: LoadedSettings, group: GroupFacts): void {
+  for (const [name, fixed] of fixedSettings(group)) {
+    const value = values.get(name);
+    if (value !== fixed && value !== settingByName(name)!.defaultValue)
+      throw new RaftStartError(
+        `The group was made with ${name} ${fixed || '""'}, but the setting says ${value}. Remove it.`,
+      );
+  }
+}

@@ -1,0 +1,171 @@
+/** The Raft thread: gives the regions their files, links, data and time. */
+
+import type { MessagePort } from 'node:worker_threads';
+import { redirectsByMoved } from '../../../config/settings-raft.ts';
+import { SettingsStore } from '../../../config/settings-store.ts';
+import { systemClock } from '../../../env/clock.ts';
+import { TlsSettingsError } from '../../../server/net/tls-material.ts';
+import { stackOf } from '../../../server/threads/source-places.ts';
+import { StuckThreads } from '../../../server/worker/stuck-threads.ts';
+import { DamageError } from '../../../storage/files/damage.ts';
+import { ShardAccess } from '../../../storage/shard/shard-access.ts';
+import { ACCEPTOR } from '../../../storage/shard/shared-memory.ts';
+import type { NodeId, ShardRange, Timing } from '../core/raft-types.ts';
+import { DataLink } from '../data/data-link.ts';
+import { betweenSlices } from '../long-work.ts';
+import { RaftWords } from '../raft-memory.ts';
+import type { RegionHost, RegionPorts } from '../region-ports.ts';
+import { Regions } from '../regions.ts';
+import { GroupRequests } from './group-requests.ts';
+import { NodeNetwork } from './node-network.ts';
+import { NodeStores } from './node-stores.ts';
+import type { FromRaftThread, RaftThreadData, ThreadRequest, ToRaftThread } from './raft-thread-messages.ts';
+
+const HEARTBEATS_PER_ELECTION = 8;
+const TICKS_PER_HEARTBEAT = 4;
+const MOST_HEARTBEAT_MS = 100;
+/** Leases hold while no clock is faster or slower by more than this share. chrony slews by 8.3 % at most. */
+const CLOCK_DRIFT = 0.1;
+const UPKEEP_MS = 100;
+
+export class RaftThread implements RegionHost {
+  readonly id: NodeId;
+  readonly shardCount: number;
+  readonly timing: Timing;
+  readonly data: RaftThreadData;
+  readonly settings: SettingsStore;
+  readonly regions = new Regions(this);
+  readonly network: NodeNetwork;
+  readonly requests = new GroupRequests(this);
+  readonly nowMs = systemClock.steadyMs;
+  readonly random = Math.random;
+  /** A thread of this process keeps clients waiting (rule "stuck workers"). */
+  isStuck = false;
+  private readonly acceptor: MessagePort;
+  private readonly stores: NodeStores;
+  private readonly dataLink: DataLink;
+  private readonly words: RaftWords;
+  private readonly stuckThreads: StuckThreads;
+  private tickedAtMs = 0;
+  private skipsTick = false;
+
+  constructor(data: RaftThreadData, acceptor: MessagePort) {
+    const { memory, identity } = data;
+    const { electionMs, shards } = identity.group;
+    const heartbeatMs = Math.min(electionMs / HEARTBEATS_PER_ELECTION, MOST_HEARTBEAT_MS);
+    this.id = identity.node;
+    this.shardCount = shards;
+    this.timing = { electionMs, heartbeatMs, drift: CLOCK_DRIFT };
+    this.data = data;
+    this.acceptor = acceptor;
+    this.settings = new SettingsStore(memory.settings);
+    this.stores = new NodeStores(data.folder, identity, this.settings);
+    this.network = new NodeNetwork(this);
+    this.dataLink = new DataLink(memory, data.ports);
+    this.words = new RaftWords(memory.shared.raft!);
+    // it takes no latch, so it needs no thread number of its own
+    this.stuckThreads = new StuckThreads(new ShardAccess(memory.shared, ACCEPTOR, ACCEPTOR), this.settings);
+  }
+
+  answerRequests(): void {
+    this.acceptor.on('message', async ({ id, request }: ToRaftThread) => {
+      const reply = await this.answer(request).catch(({ message }: Error) => `-ERR ${message}\r\n`);
+      this.post({ kind: 'reply', id, reply: reply ?? '+OK\r\n' });
+    });
+  }
+
+  /** Undefined: OK. */
+  private async answer(request: ThreadRequest): Promise<string | undefined> {
+    if (request.kind === 'start') await this.start().catch((error: Error) => this.fatal(error));
+    else if (request.kind === 'retire') await new Promise<void>((resolve) => this.regions.retire(resolve));
+    else if (request.kind === 'resume') this.regions.isRetiring = false;
+    else if (request.kind === 'stop') await this.stop();
+    else return this.requests.answer(request);
+  }
+
+  private async start(): Promise<void> {
+    const { founding, identity } = this.data;
+    if (founding !== null) await this.stores.found(founding.data);
+    this.log(`Raft node ${this.id} of ${founding === null ? 'the' : 'the new'} group ${identity.group.id}`);
+    await this.network.listen();
+    this.regions.start(this.stores.regionNumbers());
+    this.publishNode();
+    this.dataLink.listen(() => this.regions.wake());
+    betweenSlices(() => this.network.repeatHeartbeats());
+    setInterval(() => this.tick(), this.timing.heartbeatMs / TICKS_PER_HEARTBEAT);
+    setInterval(() => this.upkeep(), UPKEEP_MS);
+  }
+
+  private async stop(): Promise<void> {
+    await this.requests.finishRounds();
+    this.regions.stop();
+    this.stores.seal();
+  }
+
+  /** After a stall of this thread, the messages that wait come first: they may prevent an election. */
+  private tick(): void {
+    const nowMs = this.nowMs();
+    this.skipsTick = !this.skipsTick && nowMs - this.tickedAtMs > this.timing.electionMs / 2;
+    this.tickedAtMs = nowMs;
+    if (this.skipsTick) this.network.repeatHeartbeats();
+    else this.regions.tick();
+  }
+
+  private upkeep(): void {
+    this.settings.refresh();
+    this.network.links.dialMissing();
+    this.stores.seal();
+    this.requests.announceAddress();
+    this.publishNode();
+    this.stuckThreads.check(this.nowMs());
+    const stall = this.stuckThreads.error();
+    if (stall !== null && !this.isStuck) this.warn(`${stall}. This node lets other members lead meanwhile.`);
+    this.isStuck = stall !== null;
+  }
+
+  publishNode(): void {
+    const { id: groupId, secret } = this.data.identity.group;
+    const unreachable = this.network.links.unreachable();
+    if (this.words.node.read()?.unreachable.join() !== unreachable.join())
+      this.words.node.write({ id: this.id, groupId, secret, unreachable });
+  }
+
+  get limits(): NodeStores {
+    return this.stores;
+  }
+
+  open(region: number, shards: ShardRange): RegionPorts {
+    const store = this.stores.open(region);
+    return { store, peers: this.network.peersOf(region), data: this.dataLink.open(region, shards) };
+  }
+
+  wantedRegions(): number {
+    return this.settings.number('raft-regions');
+  }
+
+  gathersLeaders(): boolean {
+    return !redirectsByMoved(this.settings);
+  }
+
+  defer(task: () => void): void {
+    setImmediate(task);
+  }
+
+  log(text: string): void {
+    this.post({ kind: 'log', level: 'notice', text });
+  }
+
+  warn(text: string): void {
+    this.post({ kind: 'log', level: 'warning', text });
+  }
+
+  fatal(error: Error): void {
+    const isExpected = error instanceof DamageError || error instanceof TlsSettingsError || 'syscall' in error;
+    this.regions.stop();
+    this.post({ kind: 'fatal', text: `Raft cannot go on: ${isExpected ? error.message : stackOf(error)}` });
+  }
+
+  private post(message: FromRaftThread): void {
+    this.acceptor.postMessage(message);
+  }
+}

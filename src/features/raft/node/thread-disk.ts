@@ -1,0 +1,83 @@
+/**
+ * The disk of the Raft thread. Short writes and fast syncs run on the thread, because the thread pool would double their time. All else
+ * runs in the pool, so that heartbeats go on. If the disk becomes slow, it blocks the thread once.
+ */
+import fs from 'node:fs';
+import { promisify } from 'node:util';
+import { systemClock } from '../../../env/clock.ts';
+import { type Files, systemFiles } from '../../../env/files.ts';
+import type { Done } from '../region-ports.ts';
+import { blockingDisk, errorOf, type StoreDisk } from '../store/store-disk.ts';
+
+const FAST_SYNC_MS = 3;
+/** On such a disk, even a write into the page cache may wait. */
+const SLOW_SYNC_MS = 50;
+const SHORT_WRITE_BYTES = 2 ** 20;
+const MOST_WRITE_BYTES = 2 ** 26;
+
+/** The system frees the blocks of a removed file at its last close, which takes long for a large one. */
+function removeInBackground(path: string): void {
+  let fd = -1;
+  if (process.platform !== 'win32') errorOf(() => (fd = fs.openSync(path, 'r')));
+  try {
+    systemFiles.remove(path);
+  } finally {
+    if (fd >= 0) fs.close(fd, () => {});
+  }
+}
+
+async function writeInBackground(fd: number, parts: Uint8Array[], bytes: number, position: number): Promise<void> {
+  const write = promisify(fs.write);
+  const hasShortParts = bytes < parts.length * 2 ** 16;
+  for (const part of hasShortParts ? [Buffer.concat(parts)] : parts) {
+    for (let at = 0; at < part.length; ) {
+      const some = part.subarray(at, at + MOST_WRITE_BYTES);
+      at += (await write(fd, some, 0, some.length, position + at)).bytesWritten;
+    }
+    position += part.length;
+  }
+}
+
+async function syncInBackground(fd: number, folder: string | null): Promise<void> {
+  await promisify(fs.fdatasync)(fd);
+  // see `systemFiles.syncFolder`
+  if (folder === null || process.platform === 'win32') return;
+  const handle = await fs.promises.open(folder, 'r');
+  await handle.sync().finally(() => handle.close());
+}
+
+export class ThreadDisk implements StoreDisk {
+  readonly files: Files = { ...systemFiles, remove: removeInBackground };
+  private readonly blocking = blockingDisk(this.files, this.link);
+  private lastSyncMs = FAST_SYNC_MS;
+  /** Of the last write. */
+  private isShort = true;
+
+  link(from: string, to: string): void {
+    if (errorOf(() => fs.linkSync(from, to)) === null) return;
+    // some file systems have no hard links
+    fs.copyFileSync(from, to);
+    const fd = fs.openSync(to, 'r+');
+    try {
+      fs.fdatasyncSync(fd);
+    } finally {
+      fs.closeSync(fd);
+    }
+  }
+
+  write(fd: number, parts: Uint8Array[], bytes: number, position: number, done: Done): void {
+    this.isShort = bytes <= SHORT_WRITE_BYTES;
+    if (this.isShort && this.lastSyncMs < SLOW_SYNC_MS) this.blocking.write(fd, parts, bytes, position, done);
+    else writeInBackground(fd, parts, bytes, position).then(() => done(null), done);
+  }
+
+  sync(fd: number, folder: string | null, done: Done): void {
+    const beganMs = systemClock.steadyMs();
+    const synced: Done = (error) => {
+      this.lastSyncMs = systemClock.steadyMs() - beganMs;
+      done(error);
+    };
+    if (this.isShort && this.lastSyncMs < FAST_SYNC_MS) this.blocking.sync(fd, folder, synced);
+    else syncInBackground(fd, folder).then(() => synced(null), synced);
+  }
+}

@@ -1,0 +1,149 @@
+/**
+ * A connection between members: frames of a length, a type and a body.
+ *
+ * Each side pings when it has nothing to send, and closes the connection when the other is silent. TCP alone would take minutes to
+ * give up, and its growing pauses would delay the first messages after a partition.
+ */
+import type { Socket } from 'node:net';
+import { BadMessageError } from '../message-codec.ts';
+
+/** `long` announces the length of a message that comes in frames of the type `piece`. */
+export const FRAME = { ping: 0, json: 1, message: 2, long: 3, piece: 4 } as const;
+export const MOST_FRAME_BYTES = 256 * 1024;
+const HEADER_BYTES = 5;
+const CHECK_MS = 250;
+
+type OnFrame = (type: number, body: Buffer) => void;
+
+export class FrameSocket {
+  readonly socket: Socket;
+  /** Resolves with the reason. */
+  readonly closed: Promise<string>;
+  /** Null while it is open. */
+  reason: string | null = null;
+  private readonly resolveClosed: (reason: string) => void;
+  private readonly timer = setInterval(() => this.check(), CHECK_MS);
+  private patienceMs: number;
+  /** Counts checks, not time: while this thread stands still, it cannot hear the other side. */
+  private silentMs = 0;
+  private hasSent = false;
+  private isTrusted = false;
+  private readonly mostUntrustedBytes: number;
+  private chunks: Buffer[] = [];
+  private chunkBytes = 0;
+  private neededBytes = HEADER_BYTES;
+  private readonly unread: [type: number, body: Buffer][] = [];
+  private wake = (): void => {};
+  private onFrame: OnFrame = (type, body) => {
+    this.unread.push([type, body]);
+    this.wake();
+  };
+
+  /** `trust` must follow within `handshakeMs`. */
+  constructor(socket: Socket, handshakeMs: number, mostUntrustedBytes = Number.POSITIVE_INFINITY) {
+    this.mostUntrustedBytes = mostUntrustedBytes;
+    this.socket = socket;
+    this.patienceMs = handshakeMs;
+    ({ promise: this.closed, resolve: this.resolveClosed } = Promise.withResolvers<string>());
+    socket.setNoDelay(true);
+    socket.on('data', (chunk: Buffer) => this.receive(chunk));
+    socket.on('error', (error) => this.close(error.message));
+    for (const event of ['end', 'close']) socket.on(event, () => this.close('the connection was closed'));
+    socket.resume();
+  }
+
+  /** The handshake is over. From now on the other side may be silent for `patienceMs`. */
+  trust(patienceMs: number): void {
+    this.isTrusted = true;
+    this.patienceMs = patienceMs;
+    this.silentMs = 0;
+  }
+
+  /** `parts` have `bytes` together, at most MOST_FRAME_BYTES. */
+  send(type: number, parts: readonly Uint8Array[], bytes: number): void {
+    if (this.reason !== null) return;
+    const frame = Buffer.allocUnsafe(HEADER_BYTES + bytes);
+    let at = frame.writeUInt8(type, frame.writeUInt32LE(bytes));
+    for (const part of parts) {
+      frame.set(part, at);
+      at += part.length;
+    }
+    this.hasSent = true;
+    this.socket.write(frame);
+  }
+
+  sendJson(value: object): void {
+    const body = Buffer.from(JSON.stringify(value));
+    this.send(FRAME.json, [body], body.length);
+  }
+
+  /** The body of the next frame. Rejects if it has another type, or if none comes. */
+  async next(wanted: number): Promise<Buffer> {
+    if (this.unread.length === 0 && this.reason === null) await new Promise<void>((resolve) => (this.wake = resolve));
+    const [type, body] = this.unread.shift() ?? [];
+    if (type !== wanted) throw new Error(this.reason ?? 'a frame has an unexpected type');
+    return body!;
+  }
+
+  /** Also rejects if the other side has called `refuse`. */
+  async nextJson<T>(): Promise<T> {
+    const value = JSON.parse((await this.next(FRAME.json)).toString()) as T & { problem?: string };
+    if (value.problem !== undefined) throw new Error(value.problem);
+    return value;
+  }
+
+  /** In place of `next`: all further frames go to `onFrame`, which may throw BadMessageError. */
+  follow(onFrame: OnFrame): void {
+    this.onFrame = onFrame;
+    for (const [type, body] of this.unread.splice(0)) this.deliver(type, body);
+  }
+
+  /** Tells the other side why it should close the connection. Closing it here could discard the text. */
+  refuse(problem: string): void {
+    this.sendJson({ problem });
+    this.follow(() => {});
+  }
+
+  close(reason = 'the connection is no longer needed'): void {
+    if (this.reason !== null) return;
+    this.reason = reason;
+    clearInterval(this.timer);
+    this.socket.destroy();
+    this.wake();
+    this.resolveClosed(reason);
+  }
+
+  private check(): void {
+    if ((this.silentMs += CHECK_MS) > this.patienceMs) return this.close(`no answer for ${this.patienceMs} ms`);
+    if (this.isTrusted && !this.hasSent) this.send(FRAME.ping, [], 0);
+    this.hasSent = false;
+  }
+
+  private receive(chunk: Buffer): void {
+    if (this.isTrusted) this.silentMs = 0;
+    else if (this.socket.bytesRead > this.mostUntrustedBytes) return this.close('the handshake is too long');
+    this.chunks.push(chunk);
+    if ((this.chunkBytes += chunk.length) < this.neededBytes) return;
+    const bytes = this.chunks.length === 1 ? chunk : Buffer.concat(this.chunks);
+    let at = 0;
+    while (this.reason === null) {
+      const length = at + HEADER_BYTES > bytes.length ? 0 : bytes.readUInt32LE(at);
+      if (length > MOST_FRAME_BYTES) return this.close('the other side speaks another protocol');
+      this.neededBytes = HEADER_BYTES + length;
+      if (at + this.neededBytes > bytes.length) break;
+      this.deliver(bytes[at + HEADER_BYTES - 1], bytes.subarray(at + HEADER_BYTES, at + this.neededBytes));
+      at += this.neededBytes;
+    }
+    this.chunkBytes = bytes.length - at;
+    this.chunks = this.chunkBytes === 0 ? [] : [bytes.subarray(at)];
+  }
+
+  private deliver(type: number, body: Buffer): void {
+    try {
+      if (type !== FRAME.ping) this.onFrame(type, body);
+    } catch (error) {
+      if (!(error instanceof BadMessageError)) throw error;
+      this.close(error.message);
+    }
+  }
+}

@@ -1,0 +1,131 @@
+/**
+ * Raft's messages of all regions between two nodes, in both directions.
+ *
+ * Rounds keep their order. If they are long or the network is slow, they wait here and leave in pieces. All other messages overtake them,
+ * so a round of a gigabyte causes no election.
+ */
+import type { Append, Message, NodeId } from '../core/raft-types.ts';
+import { BadMessageError, decodeMessage, encodeMessage, regionOfMessage } from '../message-codec.ts';
+import { FRAME, type FrameSocket, MOST_FRAME_BYTES } from './frame-socket.ts';
+
+/** Beyond this, further rounds are dropped. The leader finds the gap by its next heartbeat. */
+const MOST_WAITING_BYTES = 64 * 2 ** 20;
+/** Other work of the thread comes between bursts of this many pieces. */
+const BURST_PIECES = 8;
+const LENGTH_BYTES = 6;
+
+export type Deliver = (region: number, message: Message) => void;
+
+interface WaitingFrame {
+  readonly region: number;
+  readonly type: number;
+  readonly parts: Uint8Array[];
+  bytes: number;
+}
+
+/** It fits every log. */
+export function heartbeatOf(message: Append): Append {
+  return { ...message, rounds: [], previousIndex: 0, previousTerm: 0 };
+}
+
+/** The frames of a long message. */
+function* inPieces(region: number, parts: Uint8Array[], bytes: number): Generator<WaitingFrame> {
+  const length = Buffer.alloc(LENGTH_BYTES);
+  length.writeUIntLE(bytes, 0, LENGTH_BYTES);
+  yield { region, type: FRAME.long, parts: [length], bytes: LENGTH_BYTES };
+  let piece: WaitingFrame = { region, type: FRAME.piece, parts: [], bytes: 0 };
+  for (const part of parts) {
+    for (let at = 0; at < part.length; ) {
+      const some = part.subarray(at, at + MOST_FRAME_BYTES - piece.bytes);
+      at += some.length;
+      piece.parts.push(some);
+      if ((piece.bytes += some.length) < MOST_FRAME_BYTES) continue;
+      yield piece;
+      piece = { ...piece, parts: [], bytes: 0 };
+    }
+  }
+  if (piece.bytes > 0) yield piece;
+}
+
+export class PeerLink {
+  readonly frames: FrameSocket;
+  private readonly peer: NodeId;
+  private readonly deliver: Deliver;
+  private readonly waiting: WaitingFrame[] = [];
+  private waitingBytes = 0;
+  /** The long message that arrives. */
+  private long: Buffer | null = null;
+  private longBytes = 0;
+
+  constructor(frames: FrameSocket, peer: NodeId, deliver: Deliver) {
+    this.frames = frames;
+    this.peer = peer;
+    this.deliver = deliver;
+  }
+
+  listen(): void {
+    this.frames.follow((type, body) => this.receive(type, body));
+  }
+
+  send(region: number, message: Message): void {
+    const { frames, waiting } = this;
+    const hasRounds = message.kind === 'append' && message.rounds.length > 0;
+    // a heartbeat must not name a round that it overtakes: the follower would ask for it again
+    if (message.kind === 'append' && !hasRounds && waiting.some((frame) => frame.region === region))
+      message = heartbeatOf(message);
+    const parts = encodeMessage(region, message);
+    let bytes = 0;
+    for (const part of parts) bytes += part.length;
+    const wasIdle = waiting.length === 0;
+    if (!hasRounds || (wasIdle && bytes <= MOST_FRAME_BYTES && !frames.socket.writableNeedDrain))
+      return frames.send(FRAME.message, parts, bytes);
+    // the leader counts this message as a heartbeat, but it may take long to arrive
+    this.send(region, heartbeatOf(message as Append));
+    if (this.waitingBytes > MOST_WAITING_BYTES) return;
+    for (const frame of inPieces(region, parts, bytes)) {
+      waiting.push(frame);
+      this.waitingBytes += frame.bytes;
+    }
+    // not in this turn: a full socket would hold back the heartbeats between slices (src/features/raft/long-work.ts)
+    if (wasIdle) setImmediate(() => this.sendWaiting());
+  }
+
+  private sendWaiting(): void {
+    const { frames, waiting } = this;
+    for (let sent = 0; waiting.length > 0 && frames.reason === null; sent++) {
+      if (frames.socket.writableNeedDrain)
+        return void frames.socket.once('drain', () => setImmediate(() => this.sendWaiting()));
+      if (sent === BURST_PIECES) return void setImmediate(() => this.sendWaiting());
+      const { type, parts, bytes } = waiting.shift()!;
+      this.waitingBytes -= bytes;
+      frames.send(type, parts, bytes);
+    }
+  }
+
+  private receive(type: number, body: Buffer): void {
+    const { long } = this;
+    if (type === FRAME.message) return this.decode(body);
+    if (type === FRAME.long && body.length === LENGTH_BYTES) return this.expectLong(body.readUIntLE(0, LENGTH_BYTES));
+    if (type !== FRAME.piece || long === null || this.longBytes + body.length > long.length)
+      throw new BadMessageError('a frame has an unexpected type');
+    long.set(body, this.longBytes);
+    if ((this.longBytes += body.length) < long.length) return;
+    this.long = null;
+    this.decode(long);
+  }
+
+  private expectLong(bytes: number): void {
+    try {
+      this.long = Buffer.allocUnsafe(bytes);
+      this.longBytes = 0;
+    } catch {
+      throw new BadMessageError(`there is no memory for a message of ${bytes} bytes`);
+    }
+  }
+
+  private decode(bytes: Buffer): void {
+    const message = decodeMessage(bytes);
+    if (message.from !== this.peer) throw new BadMessageError('a message names another sender');
+    this.deliver(regionOfMessage(bytes), message);
+  }
+}

@@ -1,0 +1,99 @@
+/**
+ * Keeps a link to every other member. Either side may open it, so a node can answer a leader that it does not know yet, and a node with a new
+ * address finds its group. Messages for a node without a link are dropped.
+ */
+import type { Member, Members, Message, NodeId } from '../core/raft-types.ts';
+import type { FrameSocket } from './frame-socket.ts';
+import { type Deliver, PeerLink } from './peer-link.ts';
+import type { PeerPort } from './peer-port.ts';
+
+class Peer {
+  /** Two if both sides have dialed at the same time. Messages take the last, which is the newest. */
+  links: PeerLink[] = [];
+  isDialing = false;
+  /** What the log has said last. */
+  state = '';
+}
+
+export class PeerLinks {
+  private readonly port: PeerPort;
+  private readonly deliver: Deliver;
+  private readonly log: (text: string) => void;
+  private readonly peers = new Map<NodeId, Peer>();
+  /** By region. */
+  private readonly members: Members[] = [];
+  private addresses = new Map<NodeId, Member>();
+
+  constructor(port: PeerPort, deliver: Deliver, log: (text: string) => void) {
+    this.port = port;
+    this.deliver = deliver;
+    this.log = log;
+  }
+
+  setMembers(region: number, members: Members): void {
+    this.members[region] = members;
+    // region 0 comes last: it learns a new address first
+    const all = this.members.flatMap(({ nodes }) => nodes).reverse();
+    this.addresses = new Map(all.map((member) => [member.id, member]));
+    this.dialMissing();
+  }
+
+  member(id: NodeId): Member | undefined {
+    return this.addresses.get(id);
+  }
+
+  isLinked(id: NodeId): boolean {
+    return this.peer(id).links.length > 0;
+  }
+
+  /** Members that this node has tried to reach in vain. */
+  unreachable(): NodeId[] {
+    return [...this.addresses.keys()].filter((id) => !this.isLinked(id) && this.peer(id).state !== '');
+  }
+
+  send(region: number, message: Message): void {
+    this.peers.get(message.to)?.links.at(-1)?.send(region, message);
+  }
+
+  /** Call it several times a second. */
+  dialMissing(): void {
+    for (const member of this.addresses.values()) {
+      const { id, host, raftPort } = member;
+      const peer = this.peer(id);
+      if (id === this.port.own.node || peer.isDialing || peer.links.length > 0) continue;
+      peer.isDialing = true;
+      this.port
+        .dial(member, 'link')
+        .then(
+          (frames) => this.add(id, frames),
+          ({ message }: Error) => this.noteLoss(id, `${message} (${host}:${raftPort})`),
+        )
+        .finally(() => (peer.isDialing = false));
+    }
+  }
+
+  add(id: NodeId, frames: FrameSocket): void {
+    const peer = this.peer(id);
+    const link = new PeerLink(frames, id, this.deliver);
+    peer.links.push(link);
+    this.note(peer, `Connected to node ${id}`);
+    frames.closed.then((reason) => {
+      peer.links = peer.links.filter((other) => other !== link);
+      this.noteLoss(id, reason);
+    });
+    link.listen();
+  }
+
+  private peer(id: NodeId): Peer {
+    if (!this.peers.has(id)) this.peers.set(id, new Peer());
+    return this.peers.get(id)!;
+  }
+
+  private noteLoss(id: NodeId, reason: string): void {
+    if (!this.isLinked(id)) this.note(this.peer(id), `No connection to node ${id}: ${reason}`);
+  }
+
+  private note(peer: Peer, state: string): void {
+    if (state !== peer.state) this.log((peer.state = state));
+  }
+}

@@ -1,0 +1,64 @@
+/** Opens and accepts the connections between members, up to the end of their handshakes. */
+import type { Socket } from 'node:net';
+import type { Transport } from '../../../server/net/peer-transport.ts';
+import type { Member } from '../core/raft-types.ts';
+import { FrameSocket } from './frame-socket.ts';
+import { answerGreeting, type Credentials, greet, type Hello, type Purpose } from './peer-handshake.ts';
+
+/** Strangers must not use up the file descriptors. The oldest goes first, so they cannot keep a member out by waiting. */
+const MOST_STRANGERS = 64;
+const MOST_STRANGER_BYTES = 32 * 1024;
+const LEAST_LINK_PATIENCE_MS = 1250;
+/** For all that costs more to begin again than a link. */
+const LONG_PATIENCE_MS = 10_000;
+
+export type Callee = Pick<Member, 'id' | 'host' | 'raftPort'>;
+
+export class PeerPort {
+  /** For new connections. */
+  transport: Transport;
+  readonly own: Credentials;
+  private readonly strangers = new Set<Socket>();
+
+  constructor(own: Credentials, transport: Transport) {
+    this.own = own;
+    this.transport = transport;
+  }
+
+  private patienceMs(purpose: Purpose): number {
+    return Math.max(2 * this.own.group.electionMs, purpose === 'link' ? LEAST_LINK_PATIENCE_MS : LONG_PATIENCE_MS);
+  }
+
+  async dial({ id, host, raftPort }: Callee, purpose: Purpose): Promise<FrameSocket> {
+    const frames = new FrameSocket(this.transport.connect(host, raftPort), this.patienceMs('link'));
+    try {
+      await greet(frames, this.own, id, purpose);
+    } catch (error) {
+      frames.close();
+      throw error;
+    }
+    frames.trust(this.patienceMs(purpose));
+    return frames;
+  }
+
+  /** Calls `use` if the other side proves to be of the group. */
+  accept(socket: Socket, use: (frames: FrameSocket, hello: Hello) => void): void {
+    const { strangers } = this;
+    const [oldest] = strangers;
+    if (strangers.size >= MOST_STRANGERS && strangers.delete(oldest)) oldest.destroy();
+    strangers.add(socket);
+    socket.on('error', () => {}).on('close', () => strangers.delete(socket));
+    const frames = new FrameSocket(this.transport.accept(socket), LONG_PATIENCE_MS, MOST_STRANGER_BYTES);
+    answerGreeting(frames, this.own).then(
+      (hello) => {
+        strangers.delete(socket);
+        frames.trust(this.patienceMs(hello.purpose));
+        use(frames, hello);
+      },
+      (error: Error) => {
+        frames.sendJson({ problem: error.message.slice(0, 200) });
+        frames.close();
+      },
+    );
+  }
+}

@@ -1,0 +1,87 @@
+/**
+ * Sends a snapshot file over a connection of its own. The thread pool reads, writes and syncs it, so heartbeats go on.
+ *
+ *   sender: offer and length ─► pieces, each confirmed when it is written ─► checksum ─► receiver: synced
+ */
+import { createReadStream, fstatSync, openSync } from 'node:fs';
+import { open } from 'node:fs/promises';
+import { crc32 } from 'node:zlib';
+import { DamageError } from '../../../storage/files/damage.ts';
+import { Crc64 } from '../../../storage/types/crc64.ts';
+import type { SnapshotOffer } from '../core/raft-types.ts';
+import { FRAME, type FrameSocket, MOST_FRAME_BYTES } from './frame-socket.ts';
+
+/** Pieces on their way. This bounds the receiver's memory, and the queues in the network that heartbeats share. */
+const WINDOW = 16;
+/** One sync of the whole file would hold up the syncs of the logs. */
+const SYNC_EVERY_PIECES = 64;
+const RDB_SUM_BYTES = 8;
+
+export interface SnapshotNotice {
+  readonly region: number;
+  readonly offer: SnapshotOffer;
+  readonly bytes: number;
+}
+
+/** Throws DamageError after the last piece of a damaged RDB file. The receiver would drop its own files for one that it cannot load. */
+async function* checkedPieces(file: AsyncIterable<Buffer>, path: string): AsyncGenerator<Buffer> {
+  const crc = new Crc64();
+  let end = Buffer.alloc(0);
+  for await (const piece of file) {
+    crc.update(piece, 0, piece.length);
+    end = Buffer.concat([end, piece.subarray(-RDB_SUM_BYTES)]).subarray(-RDB_SUM_BYTES);
+    yield piece;
+  }
+  // Bytes that end with their own checksum have the checksum 0. With `rdbchecksum no` a file ends with zeros.
+  const fits = (crc.low | crc.high) === 0 || end.every((byte) => byte === 0);
+  if (!fits || end.length < RDB_SUM_BYTES) throw new DamageError(path, 0, 'the checksum is wrong', 'Check the disk.');
+}
+
+/** Opens the file before it returns, so the file may be removed meanwhile. */
+export async function sendSnapshot(
+  dial: () => Promise<FrameSocket>,
+  region: number,
+  offer: SnapshotOffer,
+  path: string,
+): Promise<void> {
+  const fd = openSync(path, 'r');
+  const file = createReadStream(path, { fd, highWaterMark: MOST_FRAME_BYTES });
+  let frames: FrameSocket | undefined;
+  try {
+    frames = await dial();
+    frames.sendJson({ region, offer, bytes: fstatSync(fd).size } satisfies SnapshotNotice);
+    let sum = 0;
+    let unconfirmed = 0;
+    for await (const piece of checkedPieces(file, path)) {
+      sum = crc32(piece, sum);
+      frames.send(FRAME.piece, [piece], piece.length);
+      if (unconfirmed < WINDOW) unconfirmed++;
+      else await frames.nextJson();
+    }
+    frames.sendJson({ sum });
+    for (let answers = unconfirmed + 1; answers > 0; answers--) await frames.nextJson();
+  } finally {
+    frames?.close();
+    file.destroy();
+  }
+}
+
+/** Writes and syncs the file that a notice has announced. The caller sends the last answer, or removes the file. */
+export async function receiveSnapshotFile(frames: FrameSocket, bytes: number, path: string): Promise<void> {
+  const file = await open(path, 'wx');
+  try {
+    let sum = 0;
+    for (let written = 0, pieces = 1; written < bytes; pieces++) {
+      const piece = await frames.next(FRAME.piece);
+      sum = crc32(piece, sum);
+      await file.writeFile(piece);
+      if (pieces % SYNC_EVERY_PIECES === 0) await file.datasync();
+      frames.sendJson({ written: (written += piece.length) });
+    }
+    if ((await frames.nextJson<{ sum: number }>()).sum !== sum)
+      throw new Error('the checksum of the snapshot is wrong');
+    await file.datasync();
+  } finally {
+    await file.close();
+  }
+}

@@ -1,0 +1,46 @@
+/** Which member runs a command. Commands that are not named here and use no data run at the client's node: CONFIG, SHUTDOWN, ACL, INFO … */
+import type { Command } from '../../../engine/api/command.ts';
+import { FLAG } from '../../../engine/api/spec.ts';
+import { usesData } from '../data/region-gate.ts';
+
+/** From `subscribe` on, the relay has work even at a node that leads all regions. */
+export const PLACE = {
+  local: 0,
+  /** Local, but it waits for an election, because clients ask it for the leader. */
+  discovery: 1,
+  /** The region gate decides. */
+  data: 2,
+  /** Data, but never at a follower. */
+  watch: 3,
+  snapshot: 4,
+  leader: 5,
+  /** At the leader, and here for the scripts that read at this node. */
+  both: 6,
+  subscribe: 7,
+  token: 8,
+} as const;
+
+const NAMED: readonly [place: number, names: RegExp][] = [
+  [PLACE.local, /\|help$|^script\|debug$/],
+  [PLACE.discovery, /^sentinel\|(get-master-addr-by-name|masters?)$|^cluster\|(slots|shards)$/],
+  [PLACE.watch, /^watch$/],
+  [PLACE.snapshot, /^client\|snapshot$/],
+  [PLACE.both, /^script\|(load|flush)$/],
+  [PLACE.subscribe, /^[ps]?subscribe$/],
+  [PLACE.token, /^client\|token$/],
+];
+const AT_LEADER = /^(s?publish|wait|waitaof)$|^(pubsub|script|function)\|/;
+/** Local commands that mean the same at the leader, inside a transaction. */
+const ANYWHERE = /^(ping|echo|time|select|unwatch|client\|once)$/;
+
+export function placeOf(command: Command): number {
+  const named = NAMED.find(([, names]) => names.test(command.fullName));
+  if (named !== undefined) return named[0];
+  if ((command.flagBits & FLAG.protected) !== 0) return PLACE.local;
+  if (usesData(command)) return PLACE.data;
+  return AT_LEADER.test(command.fullName) ? PLACE.leader : PLACE.local;
+}
+
+export function mayLeaveInTransaction(command: Command, place: number): boolean {
+  return (place >= PLACE.data && place <= PLACE.both) || ANYWHERE.test(command.fullName);
+}

@@ -1,0 +1,96 @@
+/** Finds the region whose leader a command needs. */
+import { redirectsByMoved } from '../../../config/settings-raft.ts';
+import type { Command } from '../../../engine/api/command.ts';
+import { mayRun } from '../../../engine/api/permission.ts';
+import type { Session } from '../../../engine/api/session.ts';
+import { refuseToSubscriber } from '../../../engine/dispatch/gate.ts';
+import { Args } from '../../../resp/args.ts';
+import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
+import { slotOf } from '../../../storage/keyspace/slot.ts';
+import { BUSY_BITS } from '../../../storage/shard/shared-memory.ts';
+import { HERE, type RegionGate, usesData } from '../data/region-gate.ts';
+import { MODE, type RaftWords, READ_MODE } from '../raft-memory.ts';
+import { PLACE } from './command-places.ts';
+import type { LeaderRequests } from './leader-requests.ts';
+
+/** False: the dispatcher of this node refuses the command, or queues it. */
+export function isWellFormed(session: Session, command: Command, args: Args): boolean {
+  const { multi, user } = session;
+  if (command.isContainer || !command.arityFits(args.count)) return false;
+  if (command.runsTransaction ? multi === null || multi.aborted : multi !== null) return false;
+  if (!session.authenticated && !session.server.users.isOpen) return false;
+  if (session.isSubscriber && refuseToSubscriber(session, command) !== null) return false;
+  return mayRun(user, command, args);
+}
+
+export class CommandRegions {
+  /** The setting raft-redirect is `moved`. */
+  redirects = false;
+  private readonly worker: WorkerThread;
+  private readonly raft: RaftWords;
+  private readonly gate: RegionGate;
+
+  constructor(worker: WorkerThread) {
+    this.worker = worker;
+    this.raft = worker.server.raft!;
+    this.gate = worker.dispatcher.regionGate!;
+    worker.settings.onChange(() => {
+      this.redirects = this.gate.sharesKeyspace = redirectsByMoved(worker.settings);
+    });
+  }
+
+  /** Returns HERE, or a region that this node cannot serve now. `bits`: the state of the server. */
+  find(
+    session: Session,
+    requests: LeaderRequests | undefined,
+    command: Command,
+    place: number,
+    args: Args,
+    bits: number,
+  ): number {
+    if (place < PLACE.data || place === PLACE.subscribe) return HERE;
+    // SCRIPT KILL is meant for a slow script of this node
+    if (place >= PLACE.leader) return (bits & BUSY_BITS) !== 0 ? HERE : this.withoutKeys(place);
+    const isBound = requests !== undefined && (requests.watch === 'open' || requests.snapshot === 'open');
+    const { readMode } = session;
+    // a stale read after WATCH would miss a change that EXEC does not see either
+    if (isBound || place === PLACE.watch) session.readMode = READ_MODE.standard;
+    const region = this.gate.admit(session, command, args);
+    session.readMode = readMode;
+    if (region >= 0) return region;
+    // also for CROSSSLOT, which the node with the watch then answers
+    return isBound && !this.leads(requests.region) ? requests.region : HERE;
+  }
+
+  private leads(region: number): boolean {
+    return this.raft.regions[region].mode === MODE.leading;
+  }
+
+  private withoutKeys(place: number): number {
+    const { regionOfShard } = this.raft;
+    // the leader of region 0 may not know yet what this node has committed in another region
+    if (this.redirects && place === PLACE.token) return HERE;
+    if (this.redirects) return regionOfShard.some((region) => this.leads(region)) ? HERE : 0;
+    if (place === PLACE.token) return regionOfShard.find((region) => !this.leads(region)) ?? HERE;
+    return this.leads(0) ? HERE : 0;
+  }
+
+  /** The slot of the first key of a command or transaction; -1: it has none. */
+  slotOf({ multi }: Session, command: Command, args: Args): number {
+    if (multi === null) return this.firstSlot(command, args);
+    const queued = new Args();
+    let at = 0;
+    for (const one of multi.commands) {
+      at = multi.load(at, queued);
+      const slot = this.firstSlot(one, queued);
+      if (slot >= 0) return slot;
+    }
+    return -1;
+  }
+
+  private firstSlot(command: Command, args: Args): number {
+    const { router } = this.worker.executor;
+    if (!usesData(command) || router.keysOf(command, args) <= 0) return -1;
+    return slotOf(args.buf, args.starts[router.keyArgs[0]], args.ends[router.keyArgs[0]]);
+  }
+}

@@ -1,0 +1,297 @@
+/** Sees each command before the dispatcher does, and decides: it runs here, waits, goes to the leader, or gets MOVED. See README.md. */
+
+import type { Command } from '../../../engine/api/command.ts';
+import { areSynced, endStamps } from '../../../engine/api/journal-stamps.ts';
+import type { Session } from '../../../engine/api/session.ts';
+import { ANSWERED } from '../../../engine/dispatch/command-replies.ts';
+import { LATER, type Relay, RUNS_HERE } from '../../../engine/dispatch/dispatcher.ts';
+import { isPaused } from '../../../engine/dispatch/gate.ts';
+import { COUNTER } from '../../../engine/stats/server-counters.ts';
+import type { Args } from '../../../resp/args.ts';
+import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
+import { STATE } from '../../../storage/shard/shared-memory.ts';
+import { NOBODY } from '../core/raft-types.ts';
+import { HERE } from '../data/region-gate.ts';
+import { dataAgeMs, isReachable, leaderOf, openRegions, ownId } from '../group-view.ts';
+import { MODE, type RaftWords, READ_MODE, STATUS } from '../raft-memory.ts';
+import { LINK_STATE } from '../relayed.ts';
+import { mayLeaveInTransaction, PLACE, placeOf } from './command-places.ts';
+import { CommandRegions, isWellFormed } from './command-regions.ts';
+import { GroupChanges } from './group-changes.ts';
+import { NO_LEADER, SNAPSHOT_LOST, WATCH_LOST } from './leader-requests.ts';
+import { notLeaderError, STEP } from './link-protocol.ts';
+import { runStep } from './link-steps.ts';
+import { CHANGES, RelayedClient } from './relayed-client.ts';
+
+const ONLY_AT_LEADER = 'ERR This command acts on the node that gets it, and needs the leader: connect to the leader';
+const NO_REDIRECT = 'ERR CLIENT TRACKING with REDIRECT needs BCAST, or a connection to the leader';
+const RETRY_MS = 50;
+/** Nobody rings when a round is applied or committed. */
+const POLL_MS = 1;
+const PIPELINE_FAILS_MS = 20;
+
+export class CommandRelay implements Relay {
+  private readonly worker: WorkerThread;
+  private readonly raft: RaftWords;
+  /** By Command.id. */
+  private readonly places: Uint8Array;
+  private readonly regions: CommandRegions;
+  private readonly changes: GroupChanges;
+  private readonly clients = new Map<Session, RelayedClient>();
+  private isSubscribing = false;
+
+  constructor(worker: WorkerThread) {
+    this.worker = worker;
+    this.raft = worker.server.raft!;
+    this.places = Uint8Array.from(worker.commands.byId, placeOf);
+    this.regions = new CommandRegions(worker);
+    this.changes = new GroupChanges(worker);
+    worker.dispatcher.relay = this;
+    worker.pushes.onSubscription = (listener, topic, name, isOn) => {
+      const session = worker.clients.find(listener.id);
+      if (session?.linkState === LINK_STATE.none) this.clientOf(session).noteSubscription(topic, name, isOn);
+    };
+    worker.host.atExit(() => {
+      for (const client of this.clients.values()) client.end();
+    });
+  }
+
+  /** Called when the worker is rung. */
+  noteChanges(): void {
+    if (this.changes.take()) this.sweep(true);
+  }
+
+  /** Connects subscribers to members that are back, and forgets clients that need nothing any more. */
+  sweep(hasChanged = false): void {
+    for (const client of this.clients.values()) {
+      client.subscriptions?.connect();
+      if (hasChanged || (client.subscriptions === null && !client.requests.hasLink)) client.requests.schedule();
+    }
+  }
+
+  private clientOf(session: Session): RelayedClient {
+    return this.clients.get(session) ?? new RelayedClient(this.worker, session, this.clients);
+  }
+
+  take(session: Session, command: Command | null, args: Args, bits: number): number {
+    const isUsual = (bits & STATE.raft) === 0 && session.relayed === null && session.linkState !== LINK_STATE.refused;
+    if (isUsual && command !== null && this.places[command.id] < PLACE.subscribe) return RUNS_HERE;
+    if (this.isSubscribing) return RUNS_HERE;
+    const client = this.clients.get(session);
+    const outcome = this.decide(session, client, command, args, bits);
+    if (client === undefined || session.parked) return outcome;
+    client.waitsSinceMs = 0;
+    client.stamps = null;
+    if (outcome === RUNS_HERE) client.requests.mayHaveChanged = true;
+    return outcome;
+  }
+
+  /** The region has changed since `take`, or the command must not leave this node. */
+  retry(session: Session, command: Command, args: Args): number {
+    if (this.places[command.id] === PLACE.local) return this.refuse(session, command, ONLY_AT_LEADER);
+    return this.clientOf(session).park(args, POLL_MS);
+  }
+
+  private decide(
+    session: Session,
+    client: RelayedClient | undefined,
+    command: Command | null,
+    args: Args,
+    bits: number,
+  ): number {
+    const { reply, executor } = this.worker;
+    if (session.linkState === LINK_STATE.refused) return this.refuseLink(session);
+    if (command === null && !client?.isBusy && args.equalsIgnoreCase(0, STEP)) {
+      if (executor.ctx.inScript) return LATER;
+      runStep(session, args, reply);
+      return ANSWERED;
+    }
+    if (
+      command === null ||
+      executor.ctx.inScript ||
+      (bits & STATE.loading) !== 0 ||
+      !isWellFormed(session, command, args)
+    )
+      return client?.isBusy ? client.park(args) : RUNS_HERE;
+    const place = this.places[command.id];
+    const region = this.regions.find(session, client?.requests, command, place, args, bits);
+    if (client?.isBusy && !this.mayFollow(client, region)) return client.park(args);
+    if (
+      place !== PLACE.local &&
+      isPaused(command.flagBits, bits & ~STATE.snapshotFull) &&
+      (region !== HERE || place === PLACE.subscribe)
+    )
+      return this.clientOf(session).park(args, RETRY_MS);
+    const outcome = this.checkHeldState(session, client, command, args, region === HERE);
+    if (outcome !== RUNS_HERE) return outcome;
+    return region === HERE
+      ? this.runHere(session, command, place, args)
+      : this.sendAway(session, command, args, region);
+  }
+
+  private mayFollow({ hasRoom, requests }: RelayedClient, region: number): boolean {
+    if (region === HERE || !hasRoom || this.regions.redirects) return false;
+    const leader = this.leaderId(region);
+    return leader !== NOBODY && leader !== ownId(this.raft) && leader === this.leaderId(requests.region);
+  }
+
+  private leaderId(region: number): number {
+    return this.raft.regions[region].status[STATUS.leader];
+  }
+
+  /** Watches and snapshots are at one node. A command that runs at another one must not ignore them. RUNS_HERE: it may go on. */
+  private checkHeldState(
+    session: Session,
+    client: RelayedClient | undefined,
+    command: Command,
+    args: Args,
+    isHere: boolean,
+  ): number {
+    const place = this.places[command.id];
+    const watch = client?.requests.watch ?? 'none';
+    const snapshot = client?.requests.snapshot ?? 'none';
+    const isOwn = session.linkState === LINK_STATE.none;
+    const lostSnapshot = snapshot === 'lost' || (isHere ? snapshot === 'open' : isOwn && session.past !== null);
+    if (lostSnapshot && place >= PLACE.data && place <= PLACE.snapshot) {
+      if (client?.isBusy) return client.park(args);
+      if (place !== PLACE.snapshot) return this.refuse(session, command, SNAPSHOT_LOST);
+      if (client !== undefined) client.requests.snapshot = 'none';
+      session.closePast();
+    }
+    const lostWatch = watch === 'lost' || (isHere ? watch === 'open' : isOwn && session.watched.length > 0);
+    if (!command.runsTransaction || !lostWatch) return RUNS_HERE;
+    const { reply, dispatcher } = this.worker;
+    const start = reply.pos;
+    if (session.onceNumber !== 0) return this.refuse(session, command, WATCH_LOST);
+    session.endMulti();
+    session.server.watches.end(session);
+    reply.nullArray();
+    return dispatcher.replies.finish(session, command, start);
+  }
+
+  // ---- commands that run here
+
+  private runHere(session: Session, command: Command, place: number, args: Args): number {
+    if (place === PLACE.subscribe && session.linkState === LINK_STATE.none)
+      return this.subscribe(session, command, args);
+    if (place === PLACE.token) {
+      const { journals } = session.server;
+      const client = this.clientOf(session);
+      client.stamps ??= endStamps(journals);
+      if (!areSynced(journals, client.stamps)) return client.park(args, POLL_MS);
+      if (!this.knowsCommits(session, client)) return this.awaitLeader(session, command, args);
+      client.stamps = null;
+    }
+    const waits = place === PLACE.discovery && openRegions(this.raft).some(({ number }) => !this.hasLeader(number));
+    return waits && this.mayWait(session, 'raft-wait') ? this.clientOf(session).park(args, RETRY_MS) : RUNS_HERE;
+  }
+
+  /** Do this node's commit indexes cover the writes of a connection? Those of a follower lag, and those of a new region begin at 0. */
+  private knowsCommits(session: Session, client: RelayedClient): boolean {
+    const wroteOnlyHere = !session.hasUsedOtherNode && session.linkState === LINK_STATE.none;
+    const sinceMs = wroteOnlyHere ? -Infinity : client.waitsSinceMs || Infinity;
+    return openRegions(this.raft).every(
+      ({ mode, status }) => mode === MODE.leading || status[STATUS.freshAtMs] > sinceMs,
+    );
+  }
+
+  /** After its reply the client must get every message, so the reply waits for the other members. */
+  private subscribe(session: Session, command: Command, args: Args): number {
+    const { reply, dispatcher } = this.worker;
+    const start = reply.pos;
+    this.isSubscribing = true;
+    const outcome = dispatcher.dispatchCommand(session, command, args);
+    this.isSubscribing = false;
+    const client = this.clients.get(session);
+    if (outcome !== ANSWERED || reply.isCut || client?.subscriptions?.isConfirmed(false) !== false) return outcome;
+    const bytes = Buffer.from(reply.buf.subarray(start, reply.pos));
+    reply.rewind(start);
+    return client.holdUntilSubscribed(bytes);
+  }
+
+  // ---- commands that cannot run here
+
+  private sendAway(session: Session, command: Command, args: Args, region: number): number {
+    const leader = leaderOf(this.raft, region);
+    const leadsSoon = leader?.id === ownId(this.raft);
+    if (session.linkState !== LINK_STATE.none && !leadsSoon) return this.refuseLink(session);
+    const client = this.clientOf(session);
+    if (!leadsSoon && this.catchesUp(session, client, command, region)) return client.park(args, POLL_MS);
+    const slot = this.regions.redirects ? this.regions.slotOf(session, command, args) : -1;
+    if (leader === null || leadsSoon || (slot >= 0 && !this.hasLeader(region)))
+      return this.awaitLeader(session, command, args);
+    if (slot >= 0) return this.refuse(session, command, `MOVED ${slot} ${leader.host}:${leader.port}`);
+    const refusal = this.refusalToLeave(session, command);
+    if (refusal !== null) return client.isBusy ? client.park(args) : this.refuse(session, command, refusal);
+    const { reply, counters } = this.worker;
+    const place = this.places[command.id];
+    if (place === PLACE.both) {
+      const start = reply.pos;
+      command.session!(session, args, reply);
+      reply.rewind(start);
+    }
+    counters[COUNTER.relayedCommands]++;
+    session.lastCommand = command.id;
+    session.hasUsedOtherNode ||= place === PLACE.data || command.isWrite;
+    client.send(command, place, args, region);
+    return ANSWERED;
+  }
+
+  /** A read AFTER a token waits for a follower that is in touch with the leader. */
+  private catchesUp(session: Session, client: RelayedClient, command: Command, region: number): boolean {
+    if (session.readMode !== READ_MODE.after || this.places[command.id] !== PLACE.data || !client.isNeutral)
+      return false;
+    if (((session.multi?.gateFlags(command) ?? command.flagBits) & CHANGES) !== 0) return false;
+    const ageMs = dataAgeMs(this.raft.regions[region], session.server.steadyMs());
+    return (
+      ageMs >= 0 &&
+      ageMs <= this.worker.settings.number('raft-max-staleness') &&
+      this.mayWait(session, 'raft-max-staleness')
+    );
+  }
+
+  private refusalToLeave({ multi, tracking }: Session, command: Command): string | null {
+    if (tracking !== null && tracking.redirect !== 0 && !tracking.broadcast && !command.isWrite) return NO_REDIRECT;
+    const local = multi?.commands.find((one) => !mayLeaveInTransaction(one, this.places[one.id]));
+    return local === undefined
+      ? null
+      : `ERR '${local.shownName}' acts on this node, but the transaction needs the leader`;
+  }
+
+  private hasLeader(region: number): boolean {
+    return this.leaderId(region) !== NOBODY && isReachable(this.raft, this.leaderId(region));
+  }
+
+  private awaitLeader(session: Session, command: Command, args: Args): number {
+    const client = this.clientOf(session);
+    const nowMs = session.server.steadyMs();
+    if (client.isBusy) return client.park(args);
+    if (nowMs >= client.failsUntilMs) {
+      if (this.mayWait(session, 'raft-wait')) return client.park(args, RETRY_MS);
+      client.failsUntilMs = nowMs + PIPELINE_FAILS_MS;
+    }
+    return this.refuse(session, command, NO_LEADER);
+  }
+
+  private mayWait(session: Session, limit: 'raft-wait' | 'raft-max-staleness'): boolean {
+    const client = this.clientOf(session);
+    const nowMs = session.server.steadyMs();
+    client.waitsSinceMs ||= nowMs;
+    return nowMs - client.waitsSinceMs < this.worker.settings.number(limit);
+  }
+
+  private refuse(session: Session, command: Command, error: string): number {
+    const { dispatcher, reply } = this.worker;
+    // cluster clients must see these codes, not EXECABORT
+    const isBare = command.runsTransaction && /^(MOVED|CLUSTERDOWN|TRYAGAIN) /.test(error);
+    if (isBare) session.leave();
+    return dispatcher.replies.refuse(session, isBare ? null : command, error, reply.pos);
+  }
+
+  /** A link is never passed on, so there are no chains or loops. Its node finds the leader. */
+  private refuseLink(session: Session): number {
+    session.linkState = LINK_STATE.refused;
+    this.worker.reply.error(notLeaderError(session.linkNonce));
+    return ANSWERED;
+  }
+}

@@ -1,0 +1,69 @@
+/** Notices changes of leaders, modes and members, and tells the worker's Sentinel clients of a new leader. */
+
+import type { Timer } from '../../../env/host.ts';
+import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
+import type { Member } from '../core/raft-types.ts';
+import { leaderOf } from '../group-view.ts';
+import { type RaftWords, STATUS } from '../raft-memory.ts';
+import { LINK_STATE } from '../relayed.ts';
+
+export class GroupChanges {
+  private readonly worker: WorkerThread;
+  private readonly raft: RaftWords;
+  /** For each region: leader, mode, and version of the description. */
+  private readonly seen: Float64Array;
+  private timer: Timer | null = null;
+  /** The last known leader of region 0. */
+  private master: Member | null;
+
+  constructor(worker: WorkerThread) {
+    this.worker = worker;
+    this.raft = worker.server.raft!;
+    this.seen = new Float64Array(3 * this.raft.regions.length);
+    this.master = leaderOf(this.raft);
+  }
+
+  /** True if something has changed since the last call. */
+  take(): boolean {
+    let changes = 0;
+    for (let region = 0; region < this.raft.count; region++) {
+      const { status, mode, description } = this.raft.regions[region];
+      const at = 3 * region;
+      changes +=
+        this.note(at, status[STATUS.leader]) + this.note(at + 1, mode) + this.note(at + 2, description.version);
+    }
+    if (changes > 0) this.noteMaster();
+    return changes > 0;
+  }
+
+  private note(at: number, value: number): number {
+    const before = this.seen[at];
+    this.seen[at] = value;
+    return +(before !== value);
+  }
+
+  /**
+   * The message comes one election timeout late, and only to connections from before the change. Clients that waited for the election have
+   * found the leader by then. ioredis gives up for good if it gets the message while it asks for the master.
+   */
+  private noteMaster(): void {
+    const { host, settings, server } = this.worker;
+    const master = leaderOf(this.raft);
+    const changedMs = server.monotonicMs();
+    const before = this.master;
+    this.master = master ?? before;
+    if (master === null || before === null || master.id === before.id) return;
+    this.timer?.close();
+    this.timer = host.after(settings.number('raft-election-timeout'), () => this.announce(before, master, changedMs));
+  }
+
+  private announce(before: Member, master: Member, changedMs: number): void {
+    const { settings, pushes, clients } = this.worker;
+    const text = [settings.text('raft-name'), before.host, before.port, master.host, master.port].join(' ');
+    pushes.announce('+switch-master', text, ({ id }) => {
+      const session = clients.find(id);
+      // clients of other members hear it from their own node
+      return session?.linkState === LINK_STATE.none && session.createdMs <= changedMs;
+    });
+  }
+}

@@ -1,0 +1,74 @@
+/**
+ * What a link carries besides the commands of its client. Steps are not in the command table: only members can use them.
+ *
+ *   SKEIN-RELAY challenge            +<nonce>
+ *   SKEIN-RELAY adopt proof state    +OK, or why not. Comes again when the state has changed.
+ *   SKEIN-RELAY has-snapshot         :0 or :1
+ *   SKEIN-RELAY rejected error       +QUEUED. Takes the place of a queued command that the client may no longer run at its own node.
+ *   SKEIN-RELAY multi | unwatch | once name number | caching yes-or-no | rights rules-or-empty
+ *                                    No reply. They cannot fail, so the next command never runs without them.
+ */
+import { createHmac } from 'node:crypto';
+import type { Session } from '../../../engine/api/session.ts';
+import type { TrackingOptions } from '../../../engine/pubsub/tracking-clients.ts';
+import type { NodeId } from '../core/raft-types.ts';
+import { READ_MODE } from '../raft-memory.ts';
+
+export const STEP = 'skein-relay';
+const LONGEST_NAME = 256;
+
+/** What the other member must know of a client. */
+export interface ClientState {
+  readonly addr: string;
+  readonly isUnixSocket: boolean;
+  readonly user: string;
+  /** See `passwordMarks`. */
+  readonly passwords: readonly string[];
+  readonly name: string;
+  readonly resp: 2 | 3;
+  readonly db: number;
+  readonly noTouch: boolean;
+  readonly readMode: number;
+  readonly tracking: TrackingOptions | null;
+}
+
+function sign(secret: string, ...words: (string | number)[]): string {
+  return createHmac('sha256', secret)
+    .update([STEP, ...words].join(' '))
+    .digest('hex');
+}
+
+/** It counts for one link to one member. */
+export function proofOf(secret: string, nonce: string, to: NodeId, state: string): string {
+  return sign(secret, 'adopt', nonce, to, state);
+}
+
+/** Lets members compare passwords without sending their hashes. */
+export function passwordMarks(secret: string, hashes: readonly string[]): string[] {
+  return hashes.map((hash) => sign(secret, 'password', hash));
+}
+
+export function stateOf(session: Session): ClientState {
+  const { addr, isUnixSocket, user, resp, db, noTouch, readMode, tracking } = session;
+  return {
+    ...{ addr, isUnixSocket, resp, db, noTouch, user: user.name, name: session.name.slice(0, LONGEST_NAME) },
+    passwords: passwordMarks(session.server.raft!.node.read()?.secret ?? '', user.passwords),
+    readMode: readMode >= READ_MODE.stale ? READ_MODE.standard : readMode,
+    tracking: resp === 3 && tracking?.redirect === 0 ? tracking : null,
+  };
+}
+
+/** This command and all later ones of the link have not run. A script cannot forge the error, because it does not know the nonce. */
+export function notLeaderError(nonce: string): string {
+  return `NOTLEADER ${nonce}`;
+}
+
+/** The last words on a link whose reply has exceeded the output limit. Sending the command again would have the same result. */
+export function outputLimitError(nonce: string): string {
+  return `OUTPUTLIMIT ${nonce}`;
+}
+
+/** Words have one character per byte. */
+export function frameOf(words: readonly string[]): Buffer {
+  return Buffer.from(`*${words.length}\r\n${words.map((word) => `$${word.length}\r\n${word}\r\n`).join('')}`, 'latin1');
+}

@@ -1,0 +1,94 @@
+/** The far end of a link: its session stands for a client of another member. link-protocol.ts lists the steps. */
+import { timingSafeEqual } from 'node:crypto';
+import { setClientName } from '../../../commands/connection/client-text.ts';
+import { clearTracking, NO_ROOM_FOR_PREFIXES } from '../../../commands/connection/client-tracking.ts';
+import { isLocal } from '../../../engine/api/local-client.ts';
+import type { Session } from '../../../engine/api/session.ts';
+import { randomHex } from '../../../env/random.ts';
+import { Args } from '../../../resp/args.ts';
+import type { ReplyWriter } from '../../../resp/reply-writer.ts';
+import { LINK_STATE } from '../relayed.ts';
+import { type ClientState, passwordMarks, proofOf } from './link-protocol.ts';
+
+const NO_MEMBER = 'NOTMEMBER Only members of the group may pass on a client';
+
+export function runStep(session: Session, args: Args, reply: ReplyWriter): void {
+  const step = args.count > 1 ? args.text(1) : '';
+  // a client cannot reach this through a link: its own node answers unknown commands
+  if (step === 'challenge') reply.simple((session.linkNonce = randomHex(16)));
+  else if (step === 'adopt' && args.count === 4) adopt(session, args, reply);
+  else if (session.linkState === LINK_STATE.none) reply.error(NO_MEMBER);
+  else if (step === 'multi') session.beginMulti();
+  else if (step === 'rejected' && args.count === 3) queueRejection(session, args.text(2), reply);
+  else if (step === 'rights') takeRights(session, args.text(2));
+  else if (step === 'unwatch') session.server.watches.end(session);
+  else if (step === 'has-snapshot') reply.integer(+(session.past !== null));
+  else if (step === 'once') [session.onceName, session.onceNumber] = [args.text(2), Number(args.text(3))];
+  else if (step === 'caching' && session.tracking !== null) session.tracking.caching = args.text(2) === 'yes';
+}
+
+/** `text` has the client's rights at its own node, and is empty if it may do everything there. */
+function takeRights(session: Session, text: string): void {
+  if (text === '') session.linkRights = null;
+  else if (text !== session.linkRights?.text) session.linkRights = { text, user: session.user.withRights(text) };
+}
+
+/** Queues a command that does nothing, and for which EXEC replies with `error`. */
+function queueRejection({ multi, server }: Session, error: string, reply: ReplyWriter): void {
+  if (multi === null) return reply.error(error);
+  const ping = server.commands.byId.find(({ fullName }) => fullName === 'ping')!;
+  (multi.rejected ??= new Map()).set(multi.count, error);
+  multi.queue(ping, Args.of('ping'), ping.flagBits);
+  reply.queued();
+}
+
+function adopt(session: Session, args: Args, reply: ReplyWriter): void {
+  const node = session.server.raft!.node.read();
+  if (node === null || session.linkNonce === '') return reply.error(NO_MEMBER);
+  const proof = Buffer.from(proofOf(node.secret, session.linkNonce, node.id, args.text(3)));
+  if (args.length(2) !== proof.length || !timingSafeEqual(args.bytes(2), proof)) return reply.error(NO_MEMBER);
+  const state = JSON.parse(Buffer.from(args.text(3), 'base64').toString()) as ClientState;
+  const refusal = refusalOf(session, state, node.secret);
+  if (refusal !== null) return reply.error(refusal);
+  takeState(session, state);
+  reply.resp = session.resp;
+  if (takeTracking(session, state)) reply.ok();
+  else reply.error(NO_ROOM_FOR_PREFIXES);
+}
+
+/** The client gets no more than it would get if it connected to this node itself. */
+function refusalOf({ server }: Session, state: ClientState, secret: string): string | null {
+  const { users, settings } = server;
+  if (settings.flag('protected-mode') && users.isOpen && !isLocal(state))
+    return 'DENIED The leader runs in protected mode, and this client is not local';
+  const user = users.find(state.user);
+  const marks = passwordMarks(secret, user?.passwords ?? []);
+  if (user?.isOn && (user.hasNoPassword || marks.some((mark) => state.passwords.includes(mark)))) return null;
+  return `NOPERM The leader has no enabled user '${state.user}' with the same password`;
+}
+
+function takeState(session: Session, state: ClientState): void {
+  const { users, clients } = session.server;
+  const { record } = session;
+  if (session.linkState === LINK_STATE.none) session.linkState = LINK_STATE.open;
+  session.authenticated = true;
+  session.user = users.find(state.user)!;
+  session.addr = state.addr;
+  session.resp = state.resp;
+  session.db = state.db;
+  session.noTouch = state.noTouch;
+  session.readMode = state.readMode;
+  setClientName(session, state.name);
+  clients.setUser(record, session.user.name, session.user.number);
+  clients.setResp(record, state.resp);
+  clients.describe(record, { libName: 'skein-relay', libVersion: state.addr });
+}
+
+/** False: there is no memory for the client's prefixes. */
+function takeTracking(session: Session, state: ClientState): boolean {
+  if (session.tracking !== null && session.tracking.broadcast !== state.tracking?.broadcast) clearTracking(session);
+  if (state.tracking === null) return true;
+  const tracking = session.server.pushes.tracking.start(session, state.tracking);
+  if (tracking !== null) session.tracking = tracking;
+  return tracking !== null;
+}

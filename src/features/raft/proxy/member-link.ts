@@ -1,0 +1,175 @@
+/** A connection to the client port of another member, for one client of this node. */
+import net from 'node:net';
+import type { Session } from '../../../engine/api/session.ts';
+import type { Timer } from '../../../env/host.ts';
+import { ReplyScanner } from '../../../resp/reply-scanner.ts';
+import { tlsLibrary } from '../../../server/net/tls-library.ts';
+import { readClientMaterial } from '../../../server/net/tls-material.ts';
+import { UnparsedInput } from '../../../server/net/unparsed-input.ts';
+import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
+import type { Member } from '../core/raft-types.ts';
+import { type ClientState, frameOf, notLeaderError, outputLimitError, proofOf, STEP } from './link-protocol.ts';
+
+const HANDSHAKE_MS = 5000;
+const KEEP_ALIVE_MS = 5000;
+const MINUS = 45;
+const PUSH = 62;
+/** All links of a thread read into it. */
+const readBuffer = Buffer.allocUnsafeSlow(64 * 1024);
+
+export interface LinkEnd {
+  /** The member has said that it did not run the commands without a reply. */
+  readonly ranNothing: boolean;
+  /** Why the member does not take this client; another attempt would fail, too. */
+  readonly refusal: string | null;
+}
+
+export const BROKEN: LinkEnd = { ranNothing: false, refusal: null };
+
+/** None is called after `close` or `ended`, or by a method of the link. */
+export interface LinkEvents {
+  ready(): void;
+  /** A whole reply or push. The bytes stay valid until `received` or `ended`. */
+  reply(buf: Buffer, start: number, end: number): void;
+  /** After the replies of one read. */
+  received(): void;
+  ended(end: LinkEnd): void;
+}
+
+export class MemberLink {
+  readonly member: Member;
+  private phase: 'challenge' | 'adopt' | 'ready' | 'closed' = 'challenge';
+  private readonly worker: WorkerThread;
+  private readonly events: LinkEvents;
+  private readonly scanner = new ReplyScanner();
+  private readonly input: UnparsedInput;
+  private readonly timer: Timer;
+  private socket: net.Socket | null = null;
+  private nonce = '';
+  private state: string;
+  private readonly client: Session;
+
+  constructor(worker: WorkerThread, member: Member, client: Session, state: ClientState, events: LinkEvents) {
+    this.client = client;
+    this.worker = worker;
+    this.member = member;
+    this.events = events;
+    this.state = JSON.stringify(state);
+    this.input = new UnparsedInput(worker.inputs);
+    this.timer = worker.host.after(HANDSHAKE_MS, () => this.end(BROKEN));
+    try {
+      this.socket = this.dial();
+      this.send(frameOf([STEP, 'challenge']));
+    } catch (error) {
+      const refusal = `ERR This node cannot connect to the leader: ${(error as Error).message}`;
+      worker.host.soon(() => this.end({ ranNothing: true, refusal }));
+    }
+  }
+
+  private dial(): net.Socket {
+    const { host, settings } = this.worker;
+    const onread = { buffer: readBuffer, callback: host.guard((bytes: number) => this.onBytes(bytes), false) };
+    const address = { host: this.member.host, port: this.member.port, onread };
+    // as for replicas, the authority counts, not the name in the certificate
+    const socket: net.Socket = settings.flag('tls-cluster')
+      ? tlsLibrary().connect({ ...address, ...readClientMaterial(settings), checkServerIdentity: () => undefined })
+      : net.connect(address);
+    const onBreak = host.guard(() => this.end(BROKEN), undefined);
+    return socket.setNoDelay(true).setKeepAlive(true, KEEP_ALIVE_MS).on('error', onBreak).on('close', onBreak);
+  }
+
+  get isReady(): boolean {
+    return this.phase === 'ready';
+  }
+
+  private get isClosed(): boolean {
+    return this.phase === 'closed';
+  }
+
+  /** For a ready link that expects no reply. If the state is new, the link is not ready until the member has taken it. */
+  update(state: ClientState): void {
+    const text = JSON.stringify(state);
+    if (text === this.state) return;
+    this.state = text;
+    this.sendState();
+  }
+
+  /** A command has changed the state at the member. */
+  forgetState(): void {
+    this.state = '';
+  }
+
+  private sendState(): void {
+    const secret = this.worker.server.raft!.node.read()?.secret ?? '';
+    const state = Buffer.from(this.state).toString('base64');
+    this.phase = 'adopt';
+    this.send(frameOf([STEP, 'adopt', proofOf(secret, this.nonce, this.member.id, state), state]));
+  }
+
+  /** The link keeps the bytes. */
+  send(bytes: Buffer): void {
+    this.socket?.write(bytes);
+  }
+
+  setPaused(isPaused: boolean): void {
+    if (isPaused) this.socket?.pause();
+    else if (this.socket?.isPaused()) this.socket.resume();
+  }
+
+  private onBytes(bytes: number): boolean {
+    const { input, scanner } = this;
+    if (this.isReady && scanner.knownBytes > (this.client.peer?.outputRoom ?? 0)) return this.closeClient();
+    if (input.buf !== null) input.append(readBuffer, 0, bytes, scanner.knownBytes);
+    const buf = input.buf ?? readBuffer;
+    const end = input.buf === null ? bytes : input.end;
+    let pos = input.start;
+    while (pos < end && !this.isClosed) {
+      const next = scanner.scan(buf, pos, end);
+      if (next < 0) break;
+      this.onReply(buf, pos, next);
+      pos = next;
+    }
+    if (this.isClosed) return false;
+    this.events.received();
+    if (pos === end) input.drop();
+    else if (buf === readBuffer) input.append(buf, pos, end, 0);
+    else input.start = pos;
+    return true;
+  }
+
+  private onReply(buf: Buffer, start: number, end: number): void {
+    const error = buf[start] === MINUS ? buf.toString('latin1', start + 1, end - 2) : null;
+    if (error !== null && error === notLeaderError(this.nonce)) this.end({ ranNothing: true, refusal: null });
+    else if (error !== null && error === outputLimitError(this.nonce)) this.closeClient();
+    else if (this.isReady || buf[start] === PUSH) this.events.reply(buf, start, end);
+    // a member that starts does not know its id yet
+    else if (error !== null) this.end({ ranNothing: true, refusal: error.startsWith('NOTMEMBER') ? null : error });
+    else if (this.phase === 'challenge') {
+      this.nonce = buf.toString('latin1', start + 1, end - 2);
+      this.sendState();
+    } else {
+      this.phase = 'ready';
+      this.timer.close();
+      this.events.ready();
+    }
+  }
+
+  /** A reply exceeds the client's output limit, here or at the member. */
+  private closeClient(): false {
+    this.close();
+    this.client.peer?.closeOverOutput();
+    return false;
+  }
+
+  private end(end: LinkEnd): void {
+    if (this.isClosed) return;
+    this.close();
+    this.events.ended(end);
+  }
+
+  close(): void {
+    this.phase = 'closed';
+    this.timer.close();
+    this.socket?.destroy();
+  }
+}

@@ -1,0 +1,19 @@
+/** The leader filters the invalidations of BCAST tracking by its own users. The rights at the client's node must hold for them, too. */
+import type { Session } from '../../../engine/api/session.ts';
+import { frameOf } from './link-protocol.ts';
+
+const INVALIDATE = '>2\r\n$10\r\ninvalidate\r\n';
+const LF = 10;
+
+/** Returns the whole RESP3 push `push` without the keys that the client may not read, or null if no key is left. */
+export function filterInvalidation(session: Session, push: Buffer): Buffer | null {
+  if (push.toString('latin1', 0, INVALIDATE.length + 1) !== `${INVALIDATE}*`) return push;
+  const readable: string[] = [];
+  for (let offset = push.indexOf(LF, INVALIDATE.length) + 1; offset < push.length; ) {
+    const start = push.indexOf(LF, offset) + 1;
+    const key = push.subarray(start, start + Number(push.toString('latin1', offset + 1, start - 2)));
+    if (session.mayReadKey(key)) readable.push(key.toString('latin1'));
+    offset = start + key.length + 2;
+  }
+  return readable.length === 0 ? null : Buffer.concat([Buffer.from(INVALIDATE), frameOf(readable)]);
+}

@@ -1,0 +1,115 @@
+/** The requests of a client that have no reply yet, oldest first. A request is a command with its steps, or a whole transaction. */
+import type { Args } from '../../../resp/args.ts';
+import type { InputBuffers } from '../../../server/net/input-buffers.ts';
+import { UnparsedInput } from '../../../server/net/unparsed-input.ts';
+import { frameOf } from './link-protocol.ts';
+
+/** Bits that describe a request. */
+export const REQUEST = {
+  /** It must not run twice. */
+  writes: 1,
+  /** The client does not get its reply. */
+  silent: 2,
+  blocks: 4,
+  /** An EXEC that relies on WATCH at the present link. */
+  watched: 8,
+  once: 16,
+} as const;
+
+const KEPT_BYTES = 4096;
+const MOST_UNUSED_PLACES = 1024;
+
+export class RequestQueue {
+  /** The first requests, which the present link has got. */
+  sent = 0;
+  /** Requests that may block. */
+  blocking = 0;
+  private readonly frames: UnparsedInput;
+  private readonly lengths: number[] = [];
+  private readonly bits: number[] = [];
+  private first = 0;
+  private sentBytes = 0;
+  /** Bytes of the request that is being written. */
+  private openBytes = 0;
+
+  constructor(buffers: InputBuffers) {
+    this.frames = new UnparsedInput(buffers);
+  }
+
+  get count(): number {
+    return this.lengths.length - this.first;
+  }
+
+  get bytes(): number {
+    return this.frames.bytes;
+  }
+
+  bitsOf(request: number): number {
+    return this.bits[this.first + request];
+  }
+
+  writeCommand(args: Args): void {
+    if (args.frameStart >= 0) return this.write(args.buf, args.frameStart, args.frameEnd);
+    this.writeText(`*${args.count}\r\n`);
+    for (let i = 0; i < args.count; i++) {
+      this.writeText(`$${args.length(i)}\r\n`);
+      this.write(args.buf, args.starts[i], args.ends[i]);
+      this.writeText('\r\n');
+    }
+  }
+
+  private writeText(text: string): void {
+    this.write(Buffer.from(text, 'latin1'), 0, text.length);
+  }
+
+  writeWords(words: readonly string[]): void {
+    const frame = frameOf(words);
+    this.write(frame, 0, frame.length);
+  }
+
+  private write(buf: Buffer, start: number, end: number): void {
+    this.frames.append(buf, start, end, 0);
+    this.openBytes += end - start;
+  }
+
+  /** What was written since the last call is one request. */
+  add(bits: number): void {
+    this.lengths.push(this.openBytes);
+    this.bits.push(bits);
+    this.openBytes = 0;
+    if ((bits & REQUEST.blocks) !== 0) this.blocking++;
+  }
+
+  /** Returns a copy of the unsent requests, which count as sent from now on. */
+  takeUnsent(): Buffer {
+    const { buf, start, end } = this.frames;
+    const unsent = Buffer.from(buf!.subarray(start + this.sentBytes, end));
+    this.sent = this.count;
+    this.sentBytes = this.bytes;
+    return unsent;
+  }
+
+  markUnsent(): void {
+    this.sent = this.sentBytes = 0;
+  }
+
+  /** Removes the oldest request, and returns its bits. */
+  shift(): number {
+    const { frames, lengths } = this;
+    const length = lengths[this.first];
+    const bits = this.bits[this.first++];
+    frames.start += length;
+    if ((bits & REQUEST.blocks) !== 0) this.blocking--;
+    if (this.sent > 0) {
+      this.sent--;
+      this.sentBytes -= length;
+    }
+    if (this.first > MOST_UNUSED_PLACES && this.first > this.count) {
+      lengths.splice(0, this.first);
+      this.bits.splice(0, this.first);
+      this.first = 0;
+    }
+    if (frames.bytes === 0 && frames.freeBytes > KEPT_BYTES) frames.forget();
+    return bits;
+  }
+}

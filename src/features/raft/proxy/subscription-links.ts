@@ -1,0 +1,139 @@
+/**
+ * Repeats the subscriptions of a client at all other members. So the next leader has them before it takes its first PUBLISH.
+ *
+ * Invariant: as on a single server, a subscriber that may have missed messages of a leader is closed when that becomes known.
+ */
+import type { Session } from '../../../engine/api/session.ts';
+import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
+import type { Member, NodeId } from '../core/raft-types.ts';
+import { isReachable, leadsAny, membersOf, ownId } from '../group-view.ts';
+import type { RaftWords } from '../raft-memory.ts';
+import { frameOf, stateOf } from './link-protocol.ts';
+import { type LinkEvents, MemberLink } from './member-link.ts';
+
+/** By TOPIC: how its commands and messages begin. */
+const PREFIXES = ['', 'p', 's'];
+const MESSAGE_HEAD = /^>\d\r\n\$\d\r\n([ps]?)message\r\n\$(\d+)\r\n/;
+const LONGEST_HEAD = 32;
+const RETRY_MS = 200;
+const REFUSED_RETRY_MS = 5000;
+const ARRAY = 42;
+const MINUS = 45;
+
+interface Mirror {
+  link: MemberLink | null;
+  /** Commands without a reply. */
+  unconfirmed: number;
+  /** For some time the member did not have the subscriptions. */
+  hasGap: boolean;
+  /** Steady ms. */
+  retryMs: number;
+}
+
+export class SubscriptionLinks {
+  private readonly worker: WorkerThread;
+  private readonly raft: RaftWords;
+  private readonly session: Session;
+  private readonly onProgress: () => void;
+  private readonly mirrors = new Map<NodeId, Mirror>();
+
+  constructor(worker: WorkerThread, session: Session, onProgress: () => void) {
+    this.worker = worker;
+    this.raft = worker.server.raft!;
+    this.session = session;
+    this.onProgress = onProgress;
+    this.connect();
+  }
+
+  /** All members that can be reached have the subscriptions. */
+  isConfirmed(byLeadersOnly: boolean): boolean {
+    for (const [id, { link, unconfirmed }] of this.mirrors) {
+      const counts = leadsAny(this.raft, id) || (!byLeadersOnly && isReachable(this.raft, id));
+      if (link === null || !counts) continue;
+      if (!link.isReady || unconfirmed > 0) return false;
+    }
+    return true;
+  }
+
+  change(topic: number, name: string, isOn: boolean): void {
+    for (const mirror of this.mirrors.values()) if (mirror.link?.isReady) send(mirror, topic, [name], isOn);
+  }
+
+  /** Opens the links that are missing, and closes those of former members. */
+  connect(): void {
+    const { raft, mirrors } = this;
+    const others = membersOf(raft).filter(({ id }) => id !== ownId(raft));
+    for (const [id, { link }] of mirrors) {
+      if (others.some((member) => member.id === id)) continue;
+      link?.close();
+      mirrors.delete(id);
+    }
+    for (const member of others) {
+      const mirror = mirrors.get(member.id) ?? { link: null, unconfirmed: 0, hasGap: false, retryMs: 0 };
+      mirrors.set(member.id, mirror);
+      if (mirror.link !== null || this.worker.server.steadyMs() < mirror.retryMs) continue;
+      if (mirror.hasGap && !isReachable(raft, member.id)) continue;
+      const state = { ...stateOf(this.session), resp: 3 as const, tracking: null };
+      mirror.link = new MemberLink(this.worker, member, this.session, state, this.eventsOf(member, mirror));
+    }
+  }
+
+  private eventsOf(member: Member, mirror: Mirror): LinkEvents {
+    const { session, raft } = this;
+    return {
+      ready: () => {
+        if (mirror.hasGap && leadsAny(raft, member.id)) return session.peer?.close();
+        mirror.hasGap = false;
+        for (const [topic, names] of session.subscriptions!.byTopic.entries())
+          send(mirror, topic, [...names.keys()], true);
+      },
+      reply: (buf, start, end) => {
+        if (buf[start] === MINUS) this.lose(member, mirror, buf.toString('latin1', start + 1, end - 2));
+        else if (!this.takeMessage(buf, start, end)) mirror.unconfirmed--;
+      },
+      received: () => {
+        session.peer?.flushPushes();
+        this.onProgress();
+      },
+      ended: ({ refusal }) => this.lose(member, mirror, refusal),
+    };
+  }
+
+  /** False: it is no message. */
+  private takeMessage(buf: Buffer, start: number, end: number): boolean {
+    const { session } = this;
+    const head = MESSAGE_HEAD.exec(buf.toString('latin1', start, Math.min(end, start + LONGEST_HEAD)));
+    if (head === null) return false;
+    const nameAt = start + head[0].length;
+    const name = buf.toString('latin1', nameAt, nameAt + Number(head[2]));
+    // the client may have unsubscribed while the message was on its way
+    if (!session.subscriptions!.byTopic[PREFIXES.indexOf(head[1])].has(name)) return true;
+    if (session.resp === 2) buf[start] = ARRAY;
+    session.peer?.push(buf, start, end, -1);
+    return true;
+  }
+
+  private lose(member: Member, mirror: Mirror, refusal: string | null): void {
+    const { session, worker } = this;
+    mirror.link?.close();
+    mirror.link = null;
+    mirror.unconfirmed = 0;
+    mirror.hasGap = true;
+    mirror.retryMs = worker.server.steadyMs() + (refusal === null ? RETRY_MS : REFUSED_RETRY_MS);
+    session.peer?.flushPushes();
+    if (refusal === null || !leadsAny(this.raft, member.id)) return this.onProgress();
+    const line = Buffer.from(`-${refusal}\r\n`, 'latin1');
+    session.peer?.passOn(line, 0, line.length);
+    session.peer?.endAfterOutput();
+  }
+
+  close(): void {
+    for (const { link } of this.mirrors.values()) link?.close();
+  }
+}
+
+function send(mirror: Mirror, topic: number, names: readonly string[], isOn: boolean): void {
+  if (names.length === 0) return;
+  mirror.unconfirmed += names.length;
+  mirror.link!.send(frameOf([`${PREFIXES[topic]}${isOn ? '' : 'un'}subscribe`, ...names]));
+}

@@ -1,0 +1,43 @@
+/** A Raft group as a topology: leaders are masters with the slots of their regions, and the other members follow the leader of region 0. */
+import { SLOTS, shardOfSlot } from '../../storage/keyspace/slot.ts';
+import type { ClusterNode, SlotRange, Topology } from '../../storage/shard/topology.ts';
+import type { NodeId } from './core/raft-types.ts';
+import { isReachable, leaderOf, membersOf, nodeName, openRegions, ownId } from './group-view.ts';
+import { type RaftWords, STATUS } from './raft-memory.ts';
+
+function slotsByLeader(raft: RaftWords): Map<NodeId, SlotRange[]> {
+  const leaders = Array.from(raft.regionOfShard, (region) => raft.regions[region].status[STATUS.leader]);
+  const ranges = new Map(leaders.map((leader): [NodeId, SlotRange[]] => [leader, []]));
+  for (let slot = 0; slot < SLOTS; slot++) {
+    const own = ranges.get(leaders[shardOfSlot(slot, leaders.length)])!;
+    const last = own.at(-1);
+    if (last?.[1] === slot - 1) last[1] = slot;
+    else own.push([slot, slot]);
+  }
+  return ranges;
+}
+
+/** This node comes first, with `ownPort` while it is no member. `isTls`: the ports of the members are TLS ports. */
+export function raftTopology(raft: RaftWords, ownPort: number, isTls: boolean): Topology {
+  const members = membersOf(raft);
+  const myself = members.find(({ id }) => id === ownId(raft)) ?? {
+    id: ownId(raft),
+    host: '',
+    port: ownPort,
+    raftPort: 0,
+  };
+  const slots = slotsByLeader(raft);
+  const leader = leaderOf(raft);
+  const epoch = openRegions(raft).reduce((sum, { status }) => sum + status[STATUS.term], 0);
+  const nodes = [myself, ...members.filter((member) => member !== myself)].map((member): ClusterNode => {
+    const id = nodeName(raft, member.id);
+    const own = (member.raftPort === 0 ? undefined : slots.get(member.id)) ?? [];
+    const master = own.length > 0 || leader === null ? null : nodeName(raft, leader.id);
+    return {
+      ...{ id, groupId: master ?? id, master, epoch, slots: own, ip: member.host, hostname: '' },
+      ...{ port: isTls ? 0 : member.port, tlsPort: isTls ? member.port : 0, busPort: member.raftPort },
+      health: isReachable(raft, member.id) ? 'online' : 'fail',
+    };
+  });
+  return { epoch, nodes, shares: [], workers: [] };
+}

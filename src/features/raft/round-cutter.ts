@@ -1,0 +1,109 @@
+/**
+ * The leader's side of the journals: copies published records into rounds, and moves the durable positions when rounds commit.
+ *
+ *                  durable              written               head
+ *   journal  ─────────┬────────────────────┬───────────────────┬────
+ *           committed │ in rounds          │ for the next cut  │
+ *
+ * Invariant 1: a round ends at heads that all shards had at one moment, between transactions. So each operation in the log has in front of
+ *              it all operations that it may have seen (rule "a round is a moment").
+ */
+
+import { ChainReader } from '../../../native-free-shm/block-chain.ts';
+import { JournalControl } from '../../storage/journal/journal-control.ts';
+import { GLOBAL, type JournalMemory, JournalWords } from '../../storage/journal/journal-memory.ts';
+import type { ShardRange } from './core/raft-types.ts';
+import { PART_HEAD_BYTES, ROUND_HEAD_BYTES, writePartHead, writeRoundHead } from './data-round.ts';
+import { inSlices } from './long-work.ts';
+
+const TRIES_PER_NAP = 64;
+
+export class RoundCutter {
+  private readonly first: number;
+  private readonly control: JournalControl;
+  /** These three by shard, from `first` on. */
+  private readonly words: JournalWords[] = [];
+  private readonly chains: ChainReader[] = [];
+  private readonly headLows: Int32Array;
+  private readonly uncommitted: { index: number; ends: number[] }[] = [];
+  private hasFence = false;
+
+  /** One object for each time that the node leads. */
+  constructor(memory: JournalMemory, { first, end }: ShardRange) {
+    this.first = first;
+    this.control = new JournalControl(memory);
+    this.headLows = new Int32Array(end - first);
+    for (let shard = first; shard < end; shard++) {
+      const words = new JournalWords(memory, shard);
+      this.words.push(words);
+      this.chains.push(new ChainReader(memory.chains[shard], memory, words));
+    }
+  }
+
+  /** The next cut ends at these heads of the region's shards, which a snapshot has read under their latches. */
+  fence(heads: readonly number[]): void {
+    this.headLows.set(heads);
+    this.hasFence = true;
+  }
+
+  /** The round at `index`, or null if nothing was published. `nowMs`: unix ms. */
+  cut(index: number, nowMs: number): Buffer | null {
+    if (this.hasFence) this.hasFence = false;
+    else this.captureHeads();
+    let bytes = 0;
+    for (let i = 0; i < this.words.length; i++) if (this.lengthOf(i) > 0) bytes += PART_HEAD_BYTES + this.lengthOf(i);
+    if (bytes === 0) return null;
+    const round = Buffer.allocUnsafe(ROUND_HEAD_BYTES + bytes);
+    let at = writeRoundHead(round, nowMs);
+    const ends = this.words.map((words, i) => {
+      const start = words.loadPosition(words.written);
+      const length = this.lengthOf(i);
+      if (length === 0) return start;
+      at = writePartHead(round, at, this.first + i, length);
+      inSlices(length, (from, to) => this.chains[i].copyOut(start + from, start + to, round, at + from));
+      at += length;
+      words.storeWritten(start + length);
+      return start + length;
+    });
+    this.uncommitted.push({ index, ends });
+    return round;
+  }
+
+  /** False: no durable position has moved. */
+  commit(index: number): boolean {
+    const { uncommitted, words } = this;
+    let ends: number[] | null = null;
+    while (uncommitted.length > 0 && uncommitted[0].index <= index) ends = uncommitted.shift()!.ends;
+    if (ends === null) return false;
+    for (let i = 0; i < words.length; i++) words[i].storeDurable(ends[i]);
+    return true;
+  }
+
+  private lengthOf(i: number): number {
+    const { i32, writtenLow } = this.words[i];
+    return (this.headLows[i] - i32[writtenLow]) >>> 0;
+  }
+
+  /** Reads the heads until they equal those read before. It ends, because writers wait for their replies or for room in the journal. */
+  private captureHeads(): void {
+    const { i32 } = this.words[0];
+    for (let tries = 1; ; tries++) {
+      const ended = Atomics.load(i32, GLOBAL.txEnded);
+      this.readHeads();
+      if (!this.readHeads() && Atomics.load(i32, GLOBAL.txBegun) === ended) return;
+      if (tries % TRIES_PER_NAP === 0) this.control.nap();
+    }
+  }
+
+  /** True: a head has moved since the last call. */
+  private readHeads(): boolean {
+    const { words, headLows } = this;
+    let hasMoved = false;
+    for (let i = 0; i < words.length; i++) {
+      const low = Atomics.load(words[i].i32, words[i].headLow);
+      if (low !== headLows[i]) hasMoved = true;
+      headLows[i] = low;
+    }
+    return hasMoved;
+  }
+}

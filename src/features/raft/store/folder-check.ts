@@ -1,0 +1,37 @@
+/** `skein check` for the folder of a node: reads it as a start does, and changes nothing. */
+import type { Files } from '../../../env/files.ts';
+import { DamageError } from '../../../storage/files/damage.ts';
+import type { CheckedFile } from '../../../storage/files/file-check.ts';
+import { readSnapshot } from './file-store.ts';
+import { scanLog } from './log-scan.ts';
+import { IDENTITY_FILE, readIdentity, regionFolder, storedRegions } from './node-identity.ts';
+import { readVote } from './vote-file.ts';
+
+function valid(path: string, line: string): CheckedFile {
+  return { path, lines: [line], problem: '', advice: '', cutTo: -1 };
+}
+
+/** The folder has an identity. Ends at the first damage. A torn end of a log is valid: no node has acknowledged it. */
+export function* checkNodeFolder(
+  files: Files,
+  folder: string,
+  checkRdb: (path: string) => CheckedFile[],
+): Generator<CheckedFile> {
+  try {
+    const { node, group, salt } = readIdentity(files, folder)!;
+    yield valid(`${folder}/${IDENTITY_FILE}`, `Raft node ${node} of the group ${group.id}, ${group.shards} shards`);
+    for (const region of storedRegions(files, folder)) {
+      const path = regionFolder(folder, region);
+      const { term } = readVote(files, path).vote;
+      const snapshot = readSnapshot(files, path);
+      const covered = snapshot?.head.index ?? 0;
+      const last = scanLog(files, path, salt, covered).segments.at(-1)!.next - 1;
+      yield valid(path, `term ${term}, snapshot up to round ${covered}, log up to round ${last}`);
+      if (snapshot !== null) yield* checkRdb(snapshot.path);
+    }
+  } catch (error) {
+    if (!(error instanceof DamageError)) throw error;
+    const { path, offset, problem, advice } = error;
+    yield { path, lines: [], problem: `at byte ${offset}: ${problem}`, advice, cutTo: -1 };
+  }
+}

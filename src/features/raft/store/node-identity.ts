@@ -1,0 +1,69 @@
+/** The folder of a node, and the file that says who the node is. The file is written as the last step of the first start. */
+
+import { type Files, OWNER_ONLY, replaceFile } from '../../../env/files.ts';
+import { random32, randomHex } from '../../../env/random.ts';
+import { UnknownDataError } from '../../../storage/files/damage.ts';
+import type { NodeId } from '../core/raft-types.ts';
+import { checkedJson, readCheckedJson } from './checked-json.ts';
+import { damage } from './store-disk.ts';
+
+export const IDENTITY_FILE = 'identity';
+/** Of all files in the folder. */
+const FORMAT = 1;
+
+/** What the first member fixes for all. */
+export interface GroupFacts {
+  readonly id: string;
+  /** Members prove to each other that they know it. */
+  readonly secret: string;
+  readonly shards: number;
+  readonly databases: number;
+  readonly hashKey: [number, number];
+  readonly electionMs: number;
+  /** The setting durability-rule. With different rules, the snapshot of one member would lack keys that the rounds of another change. */
+  readonly rules?: string;
+}
+
+export interface NodeIdentity {
+  readonly group: GroupFacts;
+  readonly node: NodeId;
+  /** Begins the checksums of the log, so that no client can write a value that looks like a round. */
+  readonly salt: number;
+  /** Set by `raft-rescue`: the id of the group before, and whether the logs name this node as the only member yet. */
+  readonly rescue?: { readonly from: string; readonly isDone: boolean };
+}
+
+export function newGroupKeys(): Pick<GroupFacts, 'id' | 'secret'> {
+  return { id: randomHex(16), secret: randomHex(32) };
+}
+
+export function newNodeId(): NodeId {
+  return 1 + (random32() % (2 ** 31 - 1));
+}
+
+/** Null: the node has none yet. Throws DamageError. */
+export function readIdentity(files: Files, folder: string): NodeIdentity | null {
+  const path = `${folder}/${IDENTITY_FILE}`;
+  const stored = readCheckedJson<NodeIdentity & { format: number }>(files, path);
+  if (stored === null) return null;
+  const { format, ...identity } = stored;
+  if (format !== FORMAT)
+    throw new UnknownDataError(path, 0, `it has format ${format}`, 'Use a newer version of Skein.');
+  return identity;
+}
+
+/** The file has the secret of the group, with which one can be any user at any member. */
+export function writeIdentity(files: Files, folder: string, identity: NodeIdentity): void {
+  replaceFile(files, folder, IDENTITY_FILE, checkedJson({ format: FORMAT, ...identity }), OWNER_ONLY);
+}
+
+export function regionFolder(folder: string, region: number): string {
+  return `${folder}/region-${region}`;
+}
+
+/** The regions that have a folder, ascending. Throws DamageError. */
+export function storedRegions(files: Files, folder: string): number[] {
+  if (!files.exists(regionFolder(folder, 0))) throw damage(regionFolder(folder, 0), 0, 'the folder is missing');
+  const names = files.list(folder).filter((name) => /^region-\d+$/.test(name));
+  return names.map((name) => Number(name.slice('region-'.length))).sort((a, b) => a - b);
+}

@@ -1,0 +1,87 @@
+/** A round in a log segment: a header, its bytes, and zeros up to a multiple of 8. docs/internals/formats.md has the table. */
+
+import { crc32 } from 'node:zlib';
+import { ROUND_KINDS, type Round } from '../core/raft-types.ts';
+import { inSlices } from '../long-work.ts';
+
+const AT = { headerSum: 0, bodySum: 4, index: 8, term: 14, length: 20, kind: 26, place: 28 } as const;
+export const HEADER_BYTES = 32;
+export const ALIGNMENT = 8;
+/** The kind of a header without a round. It says that all before it was synced. */
+export const SEAL = 0xffff;
+
+export interface RecordHeader {
+  readonly index: number;
+  readonly term: number;
+  readonly length: number;
+  /** A position in ROUND_KINDS, or SEAL. */
+  readonly kind: number;
+  /** How many rounds before this one were synced together with it. */
+  readonly place: number;
+  readonly bodySum: number;
+}
+
+export function recordBytes(length: number): number {
+  return HEADER_BYTES + Math.ceil(length / ALIGNMENT) * ALIGNMENT;
+}
+
+export function bodySumOf(bytes: Uint8Array): number {
+  let sum = 0;
+  inSlices(bytes.length, (start, end) => (sum = crc32(bytes.subarray(start, end), sum)));
+  return sum;
+}
+
+function encodeHeader(header: RecordHeader, salt: number): Buffer {
+  const bytes = Buffer.allocUnsafe(HEADER_BYTES);
+  bytes.writeUInt32LE(header.bodySum, AT.bodySum);
+  bytes.writeUIntLE(header.index, AT.index, 6);
+  bytes.writeUIntLE(header.term, AT.term, 6);
+  bytes.writeUIntLE(header.length, AT.length, 6);
+  bytes.writeUInt16LE(header.kind, AT.kind);
+  bytes.writeUInt32LE(header.place, AT.place);
+  bytes.writeUInt32LE(crc32(bytes.subarray(AT.bodySum), salt), AT.headerSum);
+  return bytes;
+}
+
+export function roundHeader({ index, term, kind, bytes }: Round, place: number, salt: number): Buffer {
+  const bodySum = bodySumOf(bytes);
+  return encodeHeader({ index, term, length: bytes.length, kind: ROUND_KINDS.indexOf(kind), place, bodySum }, salt);
+}
+
+/** `index`: that of the next round, which will overwrite the seal. */
+export function sealHeader(index: number, salt: number): Buffer {
+  return encodeHeader({ index, term: 0, length: 0, kind: SEAL, place: 0, bodySum: 0 }, salt);
+}
+
+/** Null: no header with an index from `least` to `most` begins at `at`. */
+export function decodeHeader(
+  bytes: Buffer,
+  at: number,
+  least: number,
+  most: number,
+  salt: number,
+): RecordHeader | null {
+  if (at + HEADER_BYTES > bytes.length) return null;
+  const index = bytes.readUIntLE(at + AT.index, 6);
+  if (index < least || index > most) return null;
+  if (bytes.readUInt32LE(at + AT.headerSum) !== crc32(bytes.subarray(at + AT.bodySum, at + HEADER_BYTES), salt))
+    return null;
+  return {
+    index,
+    term: bytes.readUIntLE(at + AT.term, 6),
+    length: bytes.readUIntLE(at + AT.length, 6),
+    kind: bytes.readUInt16LE(at + AT.kind),
+    place: bytes.readUInt32LE(at + AT.place),
+    bodySum: bytes.readUInt32LE(at + AT.bodySum),
+  };
+}
+
+/** Null: the round `index` is not at `at`, or not intact. Its bytes are a part of `bytes`. */
+export function decodeRound(bytes: Buffer, at: number, index: number, salt: number): Round | null {
+  const header = decodeHeader(bytes, at, index, index, salt);
+  if (header === null || header.kind >= ROUND_KINDS.length || at + recordBytes(header.length) > bytes.length)
+    return null;
+  const body = bytes.subarray(at + HEADER_BYTES, at + HEADER_BYTES + header.length);
+  if (bodySumOf(body) !== header.bodySum) return null;
+  return { index, term: header.term, kind: ROUND_KINDS[header.kind], bytes: body };
+}

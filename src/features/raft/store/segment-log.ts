@@ -1,0 +1,229 @@
+/**
+ * The log of a region, in segment files.
+ *
+ * Invariant 1: there is always a segment, and only the last one is written. It is complete and synced before the next one is created.
+ * Invariant 2: when a write begins, the disk has only zeros or a seal behind the last round. So a dropped round cannot come back.
+ * Invariant 3: a segment never changes again once a later one begins with a committed round, or just behind one. So regions can share it.
+ */
+import { closeQuietly, type Files, OPEN, removeQuietly, writeAllParts, writeSynced } from '../../../env/files.ts';
+import type { Round } from '../core/raft-types.ts';
+import type { Done } from '../region-ports.ts';
+import { readRange, Segment, scanLog } from './log-scan.ts';
+import { decodeRound, HEADER_BYTES, recordBytes, roundHeader, sealHeader } from './round-record.ts';
+import { damage, errorOf, finalError, type StoreDisk } from './store-disk.ts';
+
+/** Small writes fill the file ahead with zeros: a sync is cheaper if the size of the file stays the same. */
+const ZEROS = Buffer.alloc(256 * 1024);
+const SMALL_WRITE_BYTES = ZEROS.length / 8;
+
+export interface LogParts {
+  readonly disk: StoreDisk;
+  readonly salt: number;
+  /** A segment takes no further write once it has this size. */
+  segmentBytes(): number;
+}
+
+export class SegmentLog {
+  /** The first segment may begin earlier. */
+  firstIndex: number;
+  private readonly parts: LogParts;
+  private readonly folder: string;
+  private readonly segments: Segment[];
+  /** Of the last segment. */
+  private fd: number;
+  private fileBytes = 0;
+  private isNameDurable = true;
+  private needsSeal = true;
+
+  static create(files: Files, folder: string): void {
+    writeSynced(files, `${folder}/${new Segment(1).name}`, ZEROS.subarray(0, HEADER_BYTES));
+  }
+
+  /** The folder is synced. Cuts off a torn end. Throws DamageError. */
+  constructor(parts: LogParts, folder: string, snapshotIndex: number) {
+    const { files } = parts.disk;
+    const { segments, obsolete } = scanLog(files, folder, parts.salt, snapshotIndex);
+    this.parts = parts;
+    this.folder = folder;
+    this.segments = segments;
+    this.firstIndex = segments[0].first;
+    for (const segment of obsolete) files.remove(this.pathOf(segment));
+    this.fd = files.open(this.pathOf(this.last), OPEN.update);
+    this.cutFile();
+  }
+
+  get lastIndex(): number {
+    return this.last.next - 1;
+  }
+
+  private get last(): Segment {
+    return this.segments[this.segments.length - 1];
+  }
+
+  private pathOf(segment: Segment): string {
+    return `${this.folder}/${segment.name}`;
+  }
+
+  /** The segment that has the round, or will get it. */
+  private segmentOf(index: number): Segment {
+    return this.segments.findLast((segment) => segment.first <= index)!;
+  }
+
+  /** The file that has a stored round, and the offset of the round's bytes in it. */
+  locate(index: number): { path: string; offset: number } {
+    const segment = this.segmentOf(index);
+    return { path: this.pathOf(segment), offset: segment.offsetOf(index) + HEADER_BYTES };
+  }
+
+  append(rounds: readonly Round[], done: Done): void {
+    const { disk } = this.parts;
+    const { next } = this.last;
+    if (rounds.some((round, i) => round.index !== next + i)) throw new Error(`rounds do not continue at ${next}`);
+    const problem = this.last.bytes < this.parts.segmentBytes() ? null : errorOf(() => this.beginSegment(next));
+    if (problem !== null) return done(problem);
+    const { last, fd } = this;
+    const { parts, bytes } = this.encode(rounds);
+    this.needsSeal = false;
+    disk.write(fd, parts, bytes, last.bytes, (writeError) => {
+      if (writeError !== null) return done(this.undoWrite(writeError));
+      disk.sync(fd, this.isNameDurable ? null : this.folder, (syncError) => {
+        // undone, too: the next start would find the bytes in the page cache, and take them for stored
+        if (syncError !== null) return done(this.undoWrite(finalError(syncError)));
+        this.fileBytes = Math.max(this.fileBytes, last.bytes + bytes);
+        for (const round of rounds) last.offsets.push(last.bytes + recordBytes(round.bytes.length));
+        this.isNameDurable = this.needsSeal = true;
+        done(null);
+      });
+    });
+  }
+
+  private encode(rounds: readonly Round[]): { parts: Uint8Array[]; bytes: number } {
+    const parts: Uint8Array[] = [];
+    let bytes = 0;
+    for (let place = 0; place < rounds.length; place++) {
+      const body = rounds[place].bytes;
+      const padding = recordBytes(body.length) - HEADER_BYTES - body.length;
+      parts.push(roundHeader(rounds[place], place, this.parts.salt));
+      if (body.length > 0) parts.push(body);
+      if (padding > 0) parts.push(ZEROS.subarray(0, padding));
+      bytes += recordBytes(body.length);
+    }
+    const end = this.last.bytes + bytes;
+    const ahead = Math.min(ZEROS.length, this.parts.segmentBytes() - end);
+    if (end <= this.fileBytes || bytes > SMALL_WRITE_BYTES || ahead <= 0) return { parts, bytes };
+    return { parts: [...parts, ZEROS.subarray(0, ahead)], bytes: bytes + ahead };
+  }
+
+  /** Returns the error for the driver. */
+  private undoWrite(error: Error): Error {
+    return errorOf(() => this.cutFile()) === null ? error : finalError(error);
+  }
+
+  /** Removes all behind the last round (invariant 2). */
+  private cutFile(): void {
+    const { files } = this.parts.disk;
+    this.fileBytes = this.last.bytes;
+    files.truncate(this.fd, this.fileBytes);
+    files.syncData(this.fd);
+    this.needsSeal = true;
+  }
+
+  private beginSegment(first: number): void {
+    const segment = new Segment(first);
+    this.useFile(this.parts.disk.files.open(this.pathOf(segment), OPEN.create));
+    this.segments.push(segment);
+    this.fileBytes = 0;
+    this.isNameDurable = false;
+  }
+
+  private useFile(fd: number): void {
+    closeQuietly(this.parts.disk.files, this.fd);
+    this.fd = fd;
+  }
+
+  /** Marks the last write as complete, so that later damage to it does not pass for a torn end. Nothing is lost if this fails. */
+  seal(): void {
+    if (!this.needsSeal) return;
+    this.needsSeal = false;
+    const { disk, salt } = this.parts;
+    errorOf(() => writeAllParts(disk.files, this.fd, [sealHeader(this.last.next, salt)], this.last.bytes));
+  }
+
+  /** Reads from one segment. Throws DamageError. */
+  read(first: number, last: number, maxBytes: number): Round[] {
+    if (first < this.firstIndex || first > this.lastIndex) throw new Error(`round ${first} is not in the log`);
+    const segment = this.segmentOf(first);
+    const start = segment.offsetOf(first);
+    let next = first + 1;
+    while (next <= last && next < segment.next && segment.offsetOf(next) - start < maxBytes) next++;
+    const path = this.pathOf(segment);
+    const bytes = readRange(this.parts.disk.files, path, start, segment.offsetOf(next));
+    return Array.from({ length: next - first }, (_, i) => {
+      const offset = segment.offsetOf(first + i);
+      const round = decodeRound(bytes, offset - start, first + i, this.parts.salt);
+      if (round === null) throw damage(path, offset, `round ${first + i} has a wrong checksum`);
+      return round;
+    });
+  }
+
+  dropAfter(index: number): void {
+    if (index >= this.lastIndex) return;
+    const { files } = this.parts.disk;
+    const kept = this.segmentOf(index + 1);
+    this.useFile(files.open(this.pathOf(kept), OPEN.update));
+    // one by one from the end: a crash must leave no gap
+    while (this.last !== kept) {
+      files.remove(this.pathOf(this.segments.pop()!));
+      files.syncFolder(this.folder);
+    }
+    kept.offsets.length = index + 2 - kept.first;
+    this.cutFile();
+  }
+
+  /** The snapshot must cover `index`. */
+  reset(index: number): void {
+    const { files } = this.parts.disk;
+    this.dropAfter(index);
+    if (this.last.first !== index + 1) this.beginSegment(index + 1);
+    files.syncFolder(this.folder);
+    for (const segment of this.segments.splice(0, this.segments.length - 1)) files.remove(this.pathOf(segment));
+    files.syncFolder(this.folder);
+    this.firstIndex = index + 1;
+  }
+
+  /** The snapshot must cover `index`. */
+  compact(index: number, keepBytes: number): void {
+    const { files } = this.parts.disk;
+    const { segments } = this;
+    this.firstIndex = Math.max(this.firstIndex, this.indexBefore(Math.min(index, this.lastIndex) + 1, keepBytes));
+    if (!this.isNameDurable) files.syncFolder(this.folder);
+    while (segments.length > 1 && segments[1].first <= this.firstIndex)
+      removeQuietly(files, this.pathOf(segments.shift()!));
+  }
+
+  /** The earliest round that begins at most `bytes` before round `index`. */
+  private indexBefore(index: number, bytes: number): number {
+    for (const segment of this.segments.filter(({ first }) => first <= index).reverse()) {
+      const end = segment.offsetOf(Math.min(index, segment.next));
+      if (end >= bytes) return segment.first + segment.offsets.findIndex((offset) => end - offset <= bytes);
+      bytes -= end;
+    }
+    return this.firstIndex;
+  }
+
+  /** Gives another folder the log up to the committed round `index` (invariant 3). */
+  copyTo(folder: string, index: number): void {
+    const { disk, salt } = this.parts;
+    const open = this.segmentOf(index + 1);
+    if (!this.isNameDurable) disk.files.syncFolder(this.folder);
+    for (const segment of this.segments)
+      if (segment.first < open.first) disk.link(this.pathOf(segment), `${folder}/${segment.name}`);
+    const rounds = readRange(disk.files, this.pathOf(open), 0, open.offsetOf(index + 1));
+    writeSynced(disk.files, `${folder}/${open.name}`, Buffer.concat([rounds, sealHeader(index + 1, salt)]));
+  }
+
+  close(): void {
+    this.seal();
+    closeQuietly(this.parts.disk.files, this.fd);
+  }
+}

@@ -1,0 +1,69 @@
+/** The disk as the store of a region uses it. Tests replace it. */
+import { type Files, writeAllParts } from '../../../env/files.ts';
+import { DamageError } from '../../../storage/files/damage.ts';
+import type { Done } from '../region-ports.ts';
+
+export interface StoreDisk {
+  readonly files: Files;
+  /** Gives a file a second name. */
+  link(from: string, to: string): void;
+  /** Writes all of `parts`, which have `bytes` together. This and `sync` may work in the background. */
+  write(fd: number, parts: Uint8Array[], bytes: number, position: number, done: Done): void;
+  /** Syncs a file, and then `folder` unless it is null. */
+  sync(fd: number, folder: string | null, done: Done): void;
+}
+
+/** The most parts that the system takes in one write. */
+const MOST_PARTS = 1024;
+
+/** A disk that works on the calling thread. */
+export function blockingDisk(files: Files, link: StoreDisk['link']): StoreDisk {
+  return {
+    files,
+    link,
+    write: (fd, parts, _bytes, position, done) => done(errorOf(() => writeManyParts(files, fd, parts, position))),
+    sync: (fd, folder, done) =>
+      done(
+        errorOf(() => {
+          files.syncData(fd);
+          if (folder !== null) files.syncFolder(folder);
+        }),
+      ),
+  };
+}
+
+function writeManyParts(files: Files, fd: number, parts: Uint8Array[], position: number): void {
+  for (let first = 0; first < parts.length; first += MOST_PARTS) {
+    const some = parts.slice(first, first + MOST_PARTS);
+    const bytes = some.reduce((sum, part) => sum + part.length, 0);
+    writeAllParts(files, fd, some, position);
+    position += bytes;
+  }
+}
+
+export function errorOf(run: () => void): Error | null {
+  try {
+    run();
+    return null;
+  } catch (error) {
+    return error as Error;
+  }
+}
+
+/** Hides the system's code: after ENOSPC the driver would try again (rule "a failed fsync is final"). */
+export function finalError(cause: Error): Error {
+  return new Error(cause.message, { cause });
+}
+
+/** For steps that cannot be repeated after an error. */
+export function once(run: () => void): void {
+  const error = errorOf(run);
+  if (error !== null) throw finalError(error);
+}
+
+/** An older copy of the folder would forget votes and acknowledgements. */
+const ADVICE = 'Remove this node with CLUSTER FORGET, move its folder away, and let it join as a new node.';
+
+export function damage(path: string, offset: number, problem: string): DamageError {
+  return new DamageError(path, offset, problem, ADVICE);
+}

@@ -1,0 +1,46 @@
+/** The change feed. */
+
+import { helpCommand } from '../../../commands/server/help-command.ts';
+import type { CommandSpec } from '../../../engine/api/spec.ts';
+import {
+  COUNT_OPTION,
+  container,
+  integer,
+  NONDETERMINISTIC,
+  option,
+  sessionCommandFamily,
+  text,
+} from '../../../engine/api/spec-parts.ts';
+import { feedInfo, feedRead } from './feed.ts';
+
+const command = sessionCommandFamily('server');
+const SINCE = 'skein 0.1.0';
+
+const HELP = [
+  'READ <position> [COUNT <count>] [BLOCK <milliseconds>] [MATCH <pattern>]',
+  '    Return the changes behind a position. "$" is the current position, "-" the oldest.',
+  'INFO',
+  '    Return the oldest and the current position.',
+];
+
+export const FEED_COMMANDS: CommandSpec[] = [
+  container('server', 'feed', SINCE, 'The changes of all keys, in their order.', [
+    command('read', SINCE, -3, ['noscript', 'blocking'], 'Returns the changes behind a position.', feedRead, {
+      acl: ['read', 'dangerous'],
+      complexity: 'O(N) for N bytes of changes: at most 512 KiB and one transaction',
+      arguments: [
+        text('position'),
+        COUNT_OPTION,
+        option('BLOCK', integer('milliseconds')),
+        option('MATCH', { name: 'pattern', type: 'pattern' }),
+      ],
+      tips: NONDETERMINISTIC,
+      readsUnnamedKeys: () => 'NOPERM FEED READ needs the permission to read all keys',
+    }),
+    command('info', SINCE, 2, ['noscript'], 'Returns the oldest and the current position.', feedInfo, {
+      acl: ['read'],
+      tips: NONDETERMINISTIC,
+    }),
+    helpCommand('FEED', SINCE, 'server', [], HELP),
+  ]),
+];

@@ -1,0 +1,141 @@
+/**
+ * One FEED READ: checks the client's position, and collects the transactions behind it (docs/guide/feed.md).
+ *
+ * Invariant 1: parsing begins at a mark of the stream, never at a position that a client has sent.
+ * Invariant 2: the position moves over whole transactions only.
+ */
+
+import { ReplyWriter } from '../../../resp/reply-writer.ts';
+import { FeedRecords } from '../../../storage/backlog/feed-records.ts';
+import type { StreamLog } from '../../../storage/backlog/stream-log.ts';
+import type { KeptHistory } from '../../../storage/backlog/stream-marks.ts';
+import type { FeedChanges } from './feed-changes.ts';
+
+/** A call begins no further transaction after this much of the stream, so that other clients get their turn. */
+const STEP_BYTES = 512 * 1024;
+const FIRST_BYTES = 256;
+
+export const FEED_ERROR = {
+  off: 'FEEDOFF the change feed is off: set feed-backlog-size',
+  notBegun: 'FEEDOFF this server has no history yet',
+  unknown: 'FEEDUNKNOWN the position is not in the history of this server',
+  gone: 'FEEDGONE the changes at the position are no longer kept',
+  'too large': 'FEEDGONE the transaction at the position is larger than 1 GiB',
+  ahead: 'FEEDAHEAD this replica has not reached the position yet',
+  invalid: 'FEEDINVALID no transaction begins at the position',
+  malformed: 'FEEDINVALID a position is <replication id>-<offset>, $ or -',
+} as const;
+
+export interface FeedPosition {
+  readonly id: string;
+  readonly offset: number;
+}
+
+export function positionText(id: string, offset: number): string {
+  return `${id}-${offset}`;
+}
+
+/** Why the feed cannot be read at all, or null. */
+export function feedRefusal(log: StreamLog): string | null {
+  if (log.marks.feedBytes === 0) return FEED_ERROR.off;
+  return log.isOpen ? null : FEED_ERROR.notBegun;
+}
+
+export class FeedRead {
+  private readonly log: StreamLog;
+  private readonly changes: FeedChanges;
+  private readonly mostEntries: number;
+  private id: string;
+  private offset: number;
+  /** The database in force at the position; null: the position has not been checked. */
+  private db: number | null = null;
+  private head = 0;
+  private error: string | null = null;
+  /** The changes of all entries, one after the other. */
+  private readonly written = new ReplyWriter(FIRST_BYTES);
+  /** For each entry: the offset behind it, the number of its changes, and their end in `written`. */
+  private readonly entries: number[] = [];
+
+  constructor(log: StreamLog, from: FeedPosition, changes: FeedChanges, mostEntries: number) {
+    this.log = log;
+    this.id = from.id;
+    this.offset = from.offset;
+    this.changes = changes;
+    this.mostEntries = mostEntries;
+  }
+
+  /** Reads on. False: it has reached the end of the stream and found nothing, so the client may wait. */
+  advance(): boolean {
+    const history = this.log.history();
+    this.error = feedRefusal(this.log) ?? this.refusal(history);
+    if (this.error !== null) return true;
+    this.id = history.id;
+    this.head = history.head;
+    if (this.offset === this.head) return false;
+    const error = this.checkPosition() ?? this.collect();
+    // a full synchronization may have replaced the bytes meanwhile
+    this.error = this.isIn(this.log.history()) ? error : FEED_ERROR.unknown;
+    return this.error !== null || this.entries.length > 0 || this.offset < this.head;
+  }
+
+  private isIn({ id, secondId, secondOffset }: KeptHistory): boolean {
+    return this.id === id || (this.id === secondId && this.offset <= secondOffset);
+  }
+
+  private refusal(history: KeptHistory): string | null {
+    if (!this.isIn(history)) return FEED_ERROR.unknown;
+    if (this.offset > history.head) return this.log.follows ? FEED_ERROR.ahead : FEED_ERROR.invalid;
+    return this.offset < history.oldest ? FEED_ERROR.gone : null;
+  }
+
+  /** Finds the database at the position. Returns the error, or null. */
+  private checkPosition(): string | null {
+    if (this.db !== null) return null;
+    const mark = this.log.markUpTo(this.offset);
+    if (mark === null) return FEED_ERROR.gone;
+    const records = new FeedRecords(this.log, mark, this.offset);
+    let found = records.next();
+    while (found === 'command' || found === 'control') found = records.next();
+    if (found === 'gone') return FEED_ERROR.gone;
+    if (records.offset !== this.offset || records.inTransaction) return FEED_ERROR.invalid;
+    this.db = records.db;
+    return null;
+  }
+
+  /** Returns the error, or null. */
+  private collect(): string | null {
+    const { entries, written } = this;
+    const records = new FeedRecords(this.log, { offset: this.offset, db: this.db! }, this.head);
+    const stop = this.offset + STEP_BYTES;
+    let changes = 0;
+    while (this.offset < stop && entries.length < 3 * this.mostEntries) {
+      const found = records.next();
+      if (found === 'end') break;
+      // after entries, the next call gets the error
+      if (found === 'gone' || found === 'too large') return entries.length > 0 ? null : FEED_ERROR[found];
+      if (found === 'command' && this.changes.write(records.db, records.args, written)) changes++;
+      if (records.inTransaction) continue;
+      this.offset = records.offset;
+      this.db = records.db;
+      if (changes > 0) entries.push(this.offset, changes, written.pos);
+      changes = 0;
+    }
+    return null;
+  }
+
+  /** Writes what `advance` has found. */
+  answer(reply: ReplyWriter): void {
+    if (this.error !== null) return reply.error(this.error);
+    const { entries, written, id } = this;
+    reply.array(3);
+    reply.bulkText(positionText(id, this.offset));
+    reply.array(entries.length / 3);
+    for (let i = 0; i < entries.length; i += 3) {
+      reply.array(2);
+      reply.bulkText(positionText(id, entries[i]));
+      reply.array(entries[i + 1]);
+      reply.raw(written.buf, i === 0 ? 0 : entries[i - 1], entries[i + 2]);
+    }
+    reply.integer(this.head - this.offset);
+  }
+}

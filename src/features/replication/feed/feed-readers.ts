@@ -1,0 +1,73 @@
+/** Answers FEED READ for the clients of one thread, and keeps those that wait for changes. */
+
+import type { Session } from '../../../engine/api/session.ts';
+import type { BlockedCommand, FeedClients } from '../../../engine/api/waiting.ts';
+import type { BatchEffects } from '../../../engine/dispatch/batch-effects.ts';
+import type { BlockedClients } from '../../../engine/dispatch/blocked-clients.ts';
+import { refuseByRights } from '../../../engine/dispatch/rights.ts';
+import type { Args } from '../../../resp/args.ts';
+import type { ReplyWriter } from '../../../resp/reply-writer.ts';
+import type { FeedRead } from './feed-read.ts';
+
+export class FeedReaders implements FeedClients {
+  private readonly blocked: BlockedClients;
+  private readonly batch: BatchEffects;
+  private readonly worker: number;
+  /** Clients that have disconnected stay until the next `continue`, or until the map has grown to `purgeAt`. */
+  private readonly waiting = new Map<BlockedCommand, FeedRead>();
+  private purgeAt = 1;
+
+  constructor(blocked: BlockedClients, batch: BatchEffects, worker: number) {
+    this.blocked = blocked;
+    this.batch = batch;
+    this.worker = worker;
+  }
+
+  read(session: Session, args: Args, read: FeedRead, timeoutMs: number | null, reply: ReplyWriter): void {
+    if (read.advance() || timeoutMs === null) return this.answer(session, read, reply);
+    const { replication } = session.server;
+    // rule "register, then check again"
+    replication.countFeeder(this.worker, 1);
+    if (read.advance()) {
+      replication.countFeeder(this.worker, -1);
+      return this.answer(session, read, reply);
+    }
+    this.blocked.blockUntil(session, args, timeoutMs, (to) => this.answerLate(blocked, read, to), null, reply);
+    const blocked = session.blocked!;
+    this.waiting.set(blocked, read);
+    if (this.waiting.size < this.purgeAt) return;
+    for (const other of this.waiting.keys()) if (other.session.blocked !== other) this.forget(other);
+    this.purgeAt = 2 * this.waiting.size;
+  }
+
+  /** The stream may have grown, or its history may have ended. */
+  continue(): void {
+    if (this.waiting.size === 0) return;
+    // a copy: a client that gets its reply may wait again at once
+    for (const [blocked, read] of [...this.waiting]) {
+      const isWaiting = blocked.session.blocked === blocked;
+      if (isWaiting && !read.advance()) continue;
+      this.forget(blocked);
+      if (isWaiting) this.blocked.endNow(blocked);
+    }
+  }
+
+  private forget(blocked: BlockedCommand): void {
+    if (this.waiting.delete(blocked)) blocked.session.server.replication.countFeeder(this.worker, -1);
+  }
+
+  private answerLate(blocked: BlockedCommand, read: FeedRead, reply: ReplyWriter): void {
+    const { session, command, args } = blocked;
+    this.forget(blocked);
+    session.server.users.sync();
+    const refusal = session.user.isUnrestricted ? null : refuseByRights(session, command, args);
+    if (refusal === null) this.answer(session, read, reply);
+    else reply.error(refusal);
+  }
+
+  private answer(session: Session, read: FeedRead, reply: ReplyWriter): void {
+    // a record is in its journal before it is in the stream (rule "durable before visible")
+    for (let shard = 0; shard < session.server.shards; shard++) this.batch.touch(shard);
+    read.answer(reply);
+  }
+}

@@ -1,0 +1,48 @@
+/**
+ * How far the stream may be sent (rule "durable before visible"). With `appendfsync always`, replicas get only what is on the master's
+ * disk. An operation publishes to its journals before it appends to the stream, so the ends of the journals cover the head that was read
+ * before them.
+ */
+import type { CommandContext } from '../../../engine/api/command-context.ts';
+import { areSynced } from '../../../engine/api/journal-stamps.ts';
+import type { WorkerDurability } from '../../../server/worker/worker-durability.ts';
+import type { StreamLog } from '../../../storage/backlog/stream-log.ts';
+import type { Journal } from '../../../storage/journal/journal.ts';
+import { SyncedOffset } from '../synced-offset.ts';
+
+export interface DurableHeadParts {
+  readonly log: StreamLog;
+  readonly durability: WorkerDurability;
+  /** Has the durability rules in force. */
+  readonly ctx: Pick<CommandContext, 'rules' | 'refreshRules'>;
+}
+
+export class DurableHead {
+  private readonly parts: DurableHeadParts;
+  private readonly synced = new SyncedOffset(0, (stamps) => this.isSynced(stamps));
+
+  constructor(parts: DurableHeadParts) {
+    this.parts = parts;
+  }
+
+  /** If the result is less than the head, the doorbell rings when it has grown. */
+  now(): number {
+    const { log, durability, ctx } = this.parts;
+    const head = log.headNow();
+    ctx.refreshRules();
+    // as for replies of reads, a broken disk delays nothing
+    if (!durability.journals.some(this.mustBeSynced) || durability.diskBroken()) return this.synced.skipTo(head);
+    return this.synced.update(head, durability.journals.filter(this.mustBeSynced));
+  }
+
+  private readonly mustBeSynced = ({ enabled, shard }: Journal): boolean =>
+    enabled && (this.parts.ctx.rules?.hasAlways === true || this.parts.durability.isAlways(shard));
+
+  private isSynced(stamps: number[]): boolean {
+    const { durability } = this.parts;
+    if (areSynced(durability.journals, stamps)) return true;
+    // rule "register, then check again"
+    durability.awaitDurable(stamps);
+    return areSynced(durability.journals, stamps);
+  }
+}

@@ -1,0 +1,107 @@
+/**
+ * FAILOVER, on the acceptor: a replica becomes the master, this server becomes its replica, and no write is lost.
+ *
+ *   none ── start ──► waiting: writes pause ── a replica has everything ──► handing over: this server connects to it ──► none
+ *                        │ abort, or too late without FORCE                    │ it refuses, or is gone: master again
+ *                        └───────────────────────► none ◄──────────────────────┘
+ */
+
+import type { SettingsStore } from '../../../config/settings-store.ts';
+import type { Log } from '../../../engine/stats/log.ts';
+import type { Host } from '../../../env/host.ts';
+import type { ClientPause } from '../../../server/main/pause-switch.ts';
+import type { FailoverOrder } from '../../../server/threads/thread-messages.ts';
+import { FAILOVER } from '../../../storage/backlog/replication-memory.ts';
+import type { StreamLog } from '../../../storage/backlog/stream-log.ts';
+import type { ReplicaRole } from '../replica/replica-role.ts';
+
+const POLL_MS = 1;
+
+export interface FailoverParts {
+  readonly host: Host;
+  readonly settings: SettingsStore;
+  readonly stream: StreamLog;
+  readonly clientPause: ClientPause;
+  readonly role: ReplicaRole;
+  readonly log: Log;
+}
+
+export class Failover {
+  private readonly parts: FailoverParts;
+  private order: FailoverOrder | null = null;
+  private endMs = 0;
+
+  constructor(parts: FailoverParts) {
+    this.parts = parts;
+  }
+
+  async start(order: FailoverOrder): Promise<void> {
+    const { host, stream, clientPause, log } = this.parts;
+    // two clients may have asked at the same time
+    if (this.order !== null) return;
+    this.order = order;
+    this.endMs = order.timeoutMs === 0 ? Number.POSITIVE_INFINITY : host.clock.steadyMs() + order.timeoutMs;
+    log.line('notice', 'FAILOVER requested: writes are paused until a replica has all changes');
+    stream.failover = FAILOVER.waiting;
+    await clientPause.hold(this);
+    this.look(order);
+  }
+
+  private look(order: FailoverOrder): void {
+    const { host, stream, clientPause } = this.parts;
+    if (this.order !== order) return;
+    // before the offset, which must include the deletions
+    const { isMovingKeys } = clientPause;
+    // each time, because a PUBLISH that began before the pause needs no latch
+    const offset = stream.askForAll();
+    const replicas = stream.replicas.all();
+    const complete = order.candidates.find(({ client }) =>
+      replicas.some((replica) => replica.client === client && replica.acked >= offset),
+    );
+    const isLate = host.clock.steadyMs() >= this.endMs;
+    if (complete !== undefined && !isMovingKeys) host.watch(this.handOver(complete.address, 'is synced'));
+    else if (isLate && order.force) host.watch(this.handOver(order.candidates[0].address, 'time out exceeded'));
+    else if (isLate) this.end('no replica had all changes in time');
+    else host.after(POLL_MS, () => this.look(order));
+  }
+
+  /** `address`: as in the setting replicaof. */
+  private async handOver(address: string, why: string): Promise<void> {
+    const { settings, stream, role, log } = this.parts;
+    log.line('notice', `FAILOVER to ${address.replace(' ', ':')} ${why}, failing over.`);
+    stream.failover = FAILOVER.handingOver;
+    settings.change(() => new Map([['replicaof', address]]));
+    await role.follow();
+  }
+
+  /** The chosen replica has answered, or cannot be reached. `problem` '': it is the master now. */
+  answered(problem: string): Promise<void> {
+    return this.endHandOver(
+      problem === '' ? '' : `Failover target rejected psync request, or was not reached: ${problem}`,
+    );
+  }
+
+  private async endHandOver(problem: string): Promise<void> {
+    const { settings, stream, role } = this.parts;
+    if (stream.failover !== FAILOVER.handingOver) return;
+    if (problem !== '') {
+      settings.change(() => new Map([['replicaof', '']]));
+      await role.follow();
+    }
+    this.end(problem);
+  }
+
+  /** FAILOVER ABORT. */
+  async abort(): Promise<void> {
+    if (this.parts.stream.failover === FAILOVER.handingOver) await this.endHandOver('aborted by FAILOVER ABORT');
+    else if (this.order !== null) this.end('aborted by FAILOVER ABORT');
+  }
+
+  private end(problem: string): void {
+    const { stream, clientPause, log } = this.parts;
+    log.line('notice', problem === '' ? 'FAILOVER has succeeded' : `FAILOVER has failed: ${problem}`);
+    this.order = null;
+    stream.failover = FAILOVER.none;
+    clientPause.release(this);
+  }
+}

@@ -1,0 +1,167 @@
+/**
+ * One snapshot for a group of replicas. On the acceptor.
+ *
+ *   cut: under all latches the replicas get their place in the stream ──► +FULLRESYNC
+ *    ├──► to disk:   the background thread writes a file; more replicas can join ──► workers send it
+ *    └──► diskless:  the background thread writes into a pipe, while workers send from it
+ */
+import { BroadcastPipe, createPipeMemory } from '../../../../native-free-shm/broadcast-pipe.ts';
+import type { SettingsStore } from '../../../config/settings-store.ts';
+import type { Log } from '../../../engine/stats/log.ts';
+import { SAVE } from '../../../engine/stats/save-state.ts';
+import { type Files, OPEN, removeQuietly } from '../../../env/files.ts';
+import type { Host } from '../../../env/host.ts';
+import { type Cut, type Snapshots, WORKING_NAME } from '../../../server/persistence/snapshots.ts';
+import type { SaveFile, SavePipe, SaveResult } from '../../../server/threads/background-tasks.ts';
+import type { Supervisor } from '../../../server/threads/supervisor.ts';
+import type { SyncStep, WaitingReplica } from '../../../server/threads/thread-messages.ts';
+import type { StreamLog } from '../../../storage/backlog/stream-log.ts';
+import type { ShardAccess } from '../../../storage/shard/shard-access.ts';
+import { LOADING_BITS, NOTIFY, PROCESS } from '../../../storage/shard/shared-memory.ts';
+
+const FILE_NAME = `temp-repl-${process.pid}.rdb`;
+const PIPE_BYTES = 4 * 2 ** 20;
+
+export interface FullSyncParts {
+  readonly host: Host;
+  readonly settings: SettingsStore;
+  readonly log: Log;
+  readonly files: Files;
+  readonly access: ShardAccess;
+  /** Words of SAVE. */
+  readonly saves: Float64Array;
+  readonly snapshots: Snapshots;
+  readonly stream: StreamLog;
+  readonly supervisor: Supervisor;
+}
+
+/** A type that Redis 7.0 does not know would end a stock replica. A backup has everything, as the file of SAVE. */
+function needsStockForm({ options }: WaitingReplica): boolean {
+  return !options.isSkein && !options.isRdbOnly;
+}
+
+export function canShareSnapshot(a: WaitingReplica, b: WaitingReplica): boolean {
+  const [one, other] = [a.options, b.options];
+  return needsStockForm(a) === needsStockForm(b) && one.isRdbOnly === other.isRdbOnly && one.content === other.content;
+}
+
+export class FullSync {
+  /** A diskless transfer has lost a replica while the memory for snapshots was full. */
+  wasTooSlow = false;
+  private readonly parts: FullSyncParts;
+  private readonly replicas: WaitingReplica[];
+  private readonly isDiskless: boolean;
+  /** The place of the snapshot in the stream; null before the cut. */
+  private start: Extract<SyncStep, { kind: 'cut' }> | null = null;
+  private isStopped = false;
+
+  constructor(parts: FullSyncParts, replicas: WaitingReplica[], isDiskless: boolean) {
+    this.parts = parts;
+    this.replicas = replicas;
+    this.isDiskless = isDiskless;
+  }
+
+  /** True: the replica gets this snapshot, too. A backup does not join: it must have all that was written before it was asked for. */
+  join(replica: WaitingReplica): boolean {
+    const { start } = this;
+    const { stream } = this.parts;
+    if (start === null || this.isDiskless || this.isStopped || replica.options.isRdbOnly) return false;
+    if (!canShareSnapshot(replica, this.replicas[0]) || stream.historyName !== start.historyName) return false;
+    if (!stream.join(replica, start.offset)) return false;
+    this.replicas.push(replica);
+    this.send(replica, start);
+    return true;
+  }
+
+  stopIfUnwanted(): void {
+    const { stream, saves } = this.parts;
+    if (this.start === null || this.replicas.some((one) => stream.replicas.isConnected(one))) return;
+    this.isStopped = true;
+    saves[SAVE.stop] = 1;
+  }
+
+  async run(): Promise<void> {
+    const { host, saves, log } = this.parts;
+    log.line('notice', `Starting BGSAVE for SYNC with target: ${this.isDiskless ? 'replicas sockets' : 'disk'}`);
+    saves[SAVE.begunMs] = host.clock.monotonicMs();
+    const problem = await this.transfer().catch((error: Error) => {
+      if ('syscall' in error) return error.message;
+      throw error;
+    });
+    saves[SAVE.begunMs] = 0;
+    if (problem === '') return;
+    log.line('warning', `The snapshot for replicas is not complete: ${problem}`);
+    for (const replica of this.replicas) this.send(replica, { kind: 'failed', problem });
+  }
+
+  /** Returns the problem, or ''. */
+  private async transfer(): Promise<string> {
+    const cut = await this.parts.snapshots.cut(() => this.beginStream());
+    if (cut === null) return 'the data set is being loaded';
+    for (const replica of this.replicas) this.send(replica, this.start!);
+    const { content } = this.replicas[0].options;
+    if (content !== 'all') for (const roots of cut.roots) roots.fill(0);
+    if (content === 'nothing') cut.libraries = [];
+    const shards = cut.roots.map((_, shard) => shard);
+    return this.isDiskless ? this.throughPipe(cut, shards) : this.throughFile(cut, shards);
+  }
+
+  /** Under all latches. False: there is no data to send. */
+  private beginStream(): boolean {
+    const { stream, access } = this.parts;
+    if ((access.stateBits() & LOADING_BITS) !== 0) return false;
+    // a backup needs no stream, which would cost each write until repl-backlog-ttl is over
+    const { isRdbOnly } = this.replicas[0].options;
+    const offset = isRdbOnly ? stream.headNow() : stream.cut(this.replicas);
+    if (!isRdbOnly) Atomics.or(access.process, PROCESS.notify, NOTIFY.stream);
+    this.start = { kind: 'cut', id: stream.id, offset, historyName: stream.historyName };
+    return true;
+  }
+
+  private async throughFile(cut: Cut, shards: number[]): Promise<string> {
+    const { settings, files } = this.parts;
+    const folder = settings.path('dir');
+    const { problem, fileBytes } = await this.write(cut, {
+      shards,
+      folder,
+      workingName: WORKING_NAME,
+      finalName: FILE_NAME,
+    });
+    if (problem !== '') return problem;
+    const path = `${folder}/${FILE_NAME}`;
+    try {
+      for (const one of this.replicas)
+        this.send(one, { kind: 'file', fd: files.open(path, OPEN.read), bytes: fileBytes });
+    } finally {
+      removeQuietly(files, path);
+    }
+    return '';
+  }
+
+  private async throughPipe(cut: Cut, shards: number[]): Promise<string> {
+    const { settings, access, log } = this.parts;
+    const { replicas } = this;
+    const pipe = createPipeMemory(replicas.length, PIPE_BYTES);
+    for (const [reader, one] of replicas.entries()) this.send(one, { kind: 'pipe', pipe, reader });
+    const workers = [...new Set(replicas.map(({ worker }) => worker))];
+    const dropsSlowReaders = settings.number('repl-lag-limit') === 0;
+    const timesFull = access.snapshotMemory.timesFull();
+    const { problem } = await this.write(cut, { shards, pipe, workers, dropsSlowReaders });
+    const readers = new BroadcastPipe(pipe);
+    const up = replicas.filter((_, reader) => !readers.isGone(reader)).length;
+    this.wasTooSlow = up < replicas.length && access.snapshotMemory.timesFull() > timesFull;
+    if (up === 0) log.line('notice', 'Diskless rdb transfer, last replica dropped');
+    else if (problem === '')
+      log.line('notice', `Diskless rdb transfer, done reading from pipe, ${up} replicas still up`);
+    return problem;
+  }
+
+  private write(cut: Cut, target: SaveFile | SavePipe): Promise<SaveResult> {
+    const [first] = this.replicas;
+    return this.parts.snapshots.write(cut, [target], true, needsStockForm(first));
+  }
+
+  private send({ worker, client }: WaitingReplica, step: SyncStep): void {
+    this.parts.supervisor.send(worker, { kind: 'sync-step', client, step });
+  }
+}

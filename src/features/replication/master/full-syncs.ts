@@ -1,0 +1,62 @@
+/** Decides when the replicas that wait get a snapshot, and which of them share it. On the acceptor. */
+import type { WaitingReplica } from '../../../server/threads/thread-messages.ts';
+import { STATE } from '../../../storage/shard/shared-memory.ts';
+import { canShareSnapshot, FullSync, type FullSyncParts } from './full-sync.ts';
+
+export class FullSyncs {
+  private readonly parts: FullSyncParts;
+  /** Oldest first. `sinceMs`: steady ms. */
+  private waiting: (WaitingReplica & { sinceMs: number })[] = [];
+  private running: FullSync | null = null;
+  /** A replica was too slow for the last diskless transfer. From a file it can read at its own pace. */
+  private needsFile = false;
+
+  constructor(parts: FullSyncParts) {
+    this.parts = parts;
+  }
+
+  get isRunning(): boolean {
+    return this.running !== null;
+  }
+
+  add(replica: WaitingReplica): void {
+    this.waiting.push({ ...replica, sinceMs: this.parts.host.clock.steadyMs() });
+    this.tick();
+  }
+
+  /** Called ten times a second, and when a replica has come or gone. */
+  tick(): void {
+    const { host, stream, snapshots, access } = this.parts;
+    this.waiting = this.waiting.filter((one) => stream.replicas.isConnected(one) && this.running?.join(one) !== true);
+    if (this.running !== null) return this.running.stopIfUnwanted();
+    if (this.waiting.length === 0 || snapshots.running) return;
+    if ((access.stateBits() & (STATE.loading | STATE.shuttingDown)) !== 0) return;
+    const [first] = this.waiting;
+    const group = this.waiting.filter((one) => canShareSnapshot(one, first));
+    const isDiskless = this.isDiskless(group);
+    if (isDiskless && this.waitsForMore(first.sinceMs)) return;
+    this.waiting = this.waiting.filter((one) => !group.includes(one));
+    host.watch(this.run(new FullSync(this.parts, group, isDiskless)));
+  }
+
+  private isDiskless(group: readonly WaitingReplica[]): boolean {
+    const isWanted = this.parts.settings.flag('repl-diskless-sync') && !this.needsFile;
+    return isWanted && group.every(({ options }) => options.takesMarkedEnd);
+  }
+
+  /** No replica can join a diskless transfer that has begun. */
+  private waitsForMore(sinceMs: number): boolean {
+    const { host, settings } = this.parts;
+    const enough = settings.number('repl-diskless-sync-max-replicas');
+    if (enough !== 0 && this.waiting.length >= enough) return false;
+    return host.clock.steadyMs() - sinceMs < settings.number('repl-diskless-sync-delay') * 1000;
+  }
+
+  private async run(sync: FullSync): Promise<void> {
+    this.running = sync;
+    await sync.run();
+    this.running = null;
+    this.needsFile = sync.wasTooSlow;
+    this.tick();
+  }
+}

@@ -1,0 +1,11 @@
+/** min-replicas-to-write: are there too few replicas that have answered lately? */
+import type { SettingsStore } from '../../../config/settings-store.ts';
+import type { ReplicaTable } from '../../../storage/backlog/replica-table.ts';
+
+export function hasFewReplicas(settings: SettingsStore, replicas: ReplicaTable, nowMs: number): boolean {
+  const wanted = settings.number('min-replicas-to-write');
+  const mostLagSeconds = settings.number('min-replicas-max-lag');
+  // replicas get their writes from the master
+  if (wanted === 0 || mostLagSeconds === 0 || settings.text('replicaof') !== '') return false;
+  return replicas.countGood(mostLagSeconds, nowMs) < wanted;
+}

@@ -1,0 +1,250 @@
+/**
+ * Sends a snapshot and the replication stream to one replica.
+ *
+ *   PSYNC ──► waiting, +FULLRESYNC ──► snapshot ──► (after a marked end: sent, until its first ACK) ──► stream
+ *        └──► +CONTINUE ──────────────────────────────────────────────────────────────────────────────► stream
+ *
+ * Nothing is queued here: a replica that takes its bytes slowly stays behind in the log, which keeps them for it (stream-log.ts).
+ *
+ * Invariant: a replica gets bytes of one history only. It must connect again to learn a new id.
+ */
+
+import type { SettingsStore } from '../../../config/settings-store.ts';
+import type { Peer, ReplicaFeedLink, Session } from '../../../engine/api/session.ts';
+import { COUNTER } from '../../../engine/stats/server-counters.ts';
+import type { Host } from '../../../env/host.ts';
+import { type ConnectionLimits, OUTPUT_CLASS } from '../../../server/net/connection-limits.ts';
+import type { SyncStep } from '../../../server/threads/thread-messages.ts';
+import type { WorkerControl } from '../../../server/worker/worker-control.ts';
+import type { ReplicaOptions, SyncWish } from '../../../storage/backlog/replica-options.ts';
+import { REPLICA_STATE } from '../../../storage/backlog/replica-table.ts';
+import { DurableHead, type DurableHeadParts } from './durable-head.ts';
+import type { SnapshotSource } from './snapshot-sources.ts';
+
+const CHUNK_BYTES = 256 * 1024;
+/** Other clients get their turn after this number of chunks. */
+const CHUNKS_PER_TURN = 16;
+
+export interface ReplicaFeedParts extends DurableHeadParts {
+  readonly host: Pick<Host, 'soon' | 'clock'>;
+  readonly settings: SettingsStore;
+  readonly limits: ConnectionLimits;
+  /** This thread's. */
+  readonly counters: Float64Array;
+  readonly control: Pick<WorkerControl, 'log' | 'logAt' | 'send'>;
+}
+
+interface Replica {
+  readonly session: Session;
+  /** In the table of replicas. */
+  readonly place: number;
+  /** For the log. */
+  readonly name: string;
+  readonly options: ReplicaOptions;
+  /** False: it has sent SYNC. It expects no +FULLRESYNC, and need not acknowledge. */
+  readonly usesPsync: boolean;
+  onEnd(): void;
+}
+
+export class ReplicaFeed implements ReplicaFeedLink {
+  private readonly parts: ReplicaFeedParts;
+  private readonly replica: Replica;
+  private readonly head: DurableHead;
+  /** Filled only while the connection has no unsent bytes, so one is enough. */
+  private readonly buf = Buffer.allocUnsafeSlow(CHUNK_BYTES);
+  private phase: 'waiting' | 'snapshot' | 'sent' | 'stream' = 'waiting';
+  /** Lines that leave before everything else. */
+  private lines = '';
+  private snapshot: SnapshotSource | null = null;
+  /** See StreamLog.historyName; '': the replica has no place in the stream. */
+  private historyName = '';
+  private isScheduled = false;
+  /** Monotonic ms: when it took a part of its snapshot last, and since when it is beyond the soft limit (0: it is not). */
+  private progressMs = 0;
+  private behindSinceMs = 0;
+
+  constructor(parts: ReplicaFeedParts, replica: Replica) {
+    this.parts = parts;
+    this.replica = replica;
+    this.head = new DurableHead(parts);
+  }
+
+  /** False: the backlog does not have the place where the replica wants to continue. */
+  resume(wish: SyncWish): boolean {
+    const { log, control } = this.parts;
+    const { place, options, name } = this.replica;
+    // read first: if they change meanwhile, the replica is disconnected
+    const { historyName, id } = log;
+    if (!log.resume(place, wish.id, wish.position)) return false;
+    this.historyName = historyName;
+    this.lines = options.takesNewId ? `+CONTINUE ${id}\r\n` : '+CONTINUE\r\n';
+    this.phase = 'stream';
+    control.log(`Partial resynchronization request from ${name} accepted, from offset ${wish.position + 1}`);
+    control.send({ kind: 'replicas-changed' });
+    // not now: replies to its earlier commands leave first
+    this.continueSoon();
+    return true;
+  }
+
+  announceSnapshot({ id, offset, historyName }: Extract<SyncStep, { kind: 'cut' }>): void {
+    if (!this.replica.options.isRdbOnly) this.historyName = historyName;
+    if (this.replica.usesPsync) this.lines += `+FULLRESYNC ${id} ${offset}\r\n`;
+    this.continue();
+  }
+
+  sendSnapshot(snapshot: SnapshotSource): void {
+    const { log, host } = this.parts;
+    this.snapshot = snapshot;
+    this.lines += snapshot.header;
+    this.phase = 'snapshot';
+    this.progressMs = host.clock.monotonicMs();
+    // as in Redis, a replica counts as waiting during a diskless transfer
+    if (!snapshot.endsWithMark) log.replicas.setState(this.replica.place, REPLICA_STATE.loading);
+    this.continue();
+  }
+
+  acknowledge(offset: number, synced: number, hasStopped: boolean): void {
+    const { place, session, options } = this.replica;
+    if (this.phase === 'sent' && !options.isRdbOnly) {
+      this.phase = 'stream';
+      this.continueSoon();
+    }
+    if (this.phase !== 'stream') return;
+    const { log, control } = this.parts;
+    log.acknowledge(place, offset, synced, session.nowMs);
+    if (log.replicas.setStopped(place, hasStopped)) control.send({ kind: 'replicas-changed' });
+  }
+
+  // ---- sending
+
+  continue(): void {
+    const { session, options } = this.replica;
+    for (let chunks = 0; session.peer?.unsentBytes === 0; chunks++) {
+      if (chunks === CHUNKS_PER_TURN) return this.continueSoon();
+      if (this.phase === 'sent' && options.isRdbOnly) return session.peer.close();
+      if (!this.sendChunk(session.peer)) break;
+    }
+    if (session.peer !== null) this.check(session.peer);
+  }
+
+  private continueSoon(): void {
+    if (this.isScheduled) return;
+    this.isScheduled = true;
+    this.parts.host.soon(() => {
+      this.isScheduled = false;
+      this.continue();
+    });
+  }
+
+  /** False: there is nothing more to send now. */
+  private sendChunk(peer: Peer): boolean {
+    const isStream = this.phase === 'stream' && this.lines === '';
+    const bytes = isStream ? this.readStream() : this.lines === '' ? this.readSnapshot() : this.readLines();
+    if (bytes <= 0) return false;
+    this.parts.counters[COUNTER.replicaOutputBytes] += bytes;
+    peer.stream(this.buf, 0, bytes);
+    // a thread that appends meanwhile rings; without this, small writes would chase it
+    return !isStream || bytes === CHUNK_BYTES;
+  }
+
+  private readLines(): number {
+    const bytes = this.buf.write(this.lines, 'latin1');
+    this.lines = '';
+    return bytes;
+  }
+
+  private readSnapshot(): number {
+    const { snapshot } = this;
+    if (snapshot === null) return 0;
+    const bytes = snapshot.read(this.buf);
+    this.progressMs = this.parts.host.clock.monotonicMs();
+    if (snapshot.isComplete) this.endSnapshot(snapshot);
+    return bytes;
+  }
+
+  private endSnapshot(snapshot: SnapshotSource): void {
+    const { log, control } = this.parts;
+    const { place, name, options } = this.replica;
+    snapshot.close();
+    this.snapshot = null;
+    this.phase = snapshot.endsWithMark || options.isRdbOnly ? 'sent' : 'stream';
+    if (options.isRdbOnly) return;
+    log.acknowledge(place, -1, -1, this.progressMs);
+    log.replicas.setState(place, REPLICA_STATE.online);
+    control.log(`Synchronization with replica ${name} succeeded`);
+    control.send({ kind: 'replicas-changed' });
+  }
+
+  private readStream(): number {
+    const { log } = this.parts;
+    const { place } = this.replica;
+    const cursor = log.replicas.cursor(place);
+    const end = this.head.now();
+    if (end <= cursor) return 0;
+    const bytes = log.read(cursor, this.buf, end);
+    if (this.isOfOldHistory()) return 0;
+    if (bytes < 0) this.drop('the stream no longer has what it needs');
+    else log.advance(place, cursor + bytes);
+    return bytes;
+  }
+
+  // ---- limits
+
+  private isOfOldHistory(): boolean {
+    return this.historyName !== '' && this.historyName !== this.parts.log.historyName;
+  }
+
+  private check(peer: Peer): void {
+    if (this.isOfOldHistory()) this.drop('the stream has a new id');
+    else if (this.parts.log.isStopped) this.drop('this server cannot apply the data of its own master');
+    else if (this.snapshot !== null && this.snapshot.problem !== '') this.drop(this.snapshot.problem);
+    else if (this.phase !== 'stream' || peer.unsentBytes > 0) this.checkLag();
+    else this.behindSinceMs = 0;
+  }
+
+  /** client-output-buffer-limit for replicas. As in Redis, the hard limit is at least the backlog, which is kept anyway. */
+  private checkLag(): void {
+    const { log, limits, host, counters } = this.parts;
+    const { hardBytes, softBytes, softMs } = limits.output[OUTPUT_CLASS.replica];
+    const bytes = log.headNow() - log.replicas.cursor(this.replica.place);
+    const nowMs = host.clock.monotonicMs();
+    if (bytes <= softBytes) this.behindSinceMs = 0;
+    else if (this.behindSinceMs === 0) this.behindSinceMs = nowMs;
+    const isLate = this.behindSinceMs !== 0 && nowMs - this.behindSinceMs > softMs;
+    if (bytes <= Math.max(hardBytes, log.backlogBytes) && !isLate) return;
+    counters[COUNTER.outputLimitDisconnections]++;
+    this.drop(`it is ${bytes} bytes behind (client-output-buffer-limit replica)`);
+  }
+
+  /** Called every second. */
+  sweep(nowMs: number): void {
+    // tells a waiting replica that its master is alive; later it would count the byte
+    if (this.phase === 'waiting') this.lines ||= '\n';
+    else if (this.isSilent(nowMs)) {
+      const { session, name } = this.replica;
+      const kind = this.phase === 'snapshot' ? 'full sync' : 'streaming sync';
+      this.parts.control.logAt('warning', `Disconnecting timedout replica (${kind}): ${name}`);
+      session.peer?.close();
+    }
+    this.continue();
+  }
+
+  private isSilent(nowMs: number): boolean {
+    const { session, usesPsync } = this.replica;
+    const timeoutMs = this.parts.settings.number('repl-timeout') * 1000;
+    if (this.phase === 'snapshot') return session.peer!.unsentBytes > 0 && nowMs - this.progressMs > timeoutMs;
+    // a replica that loads its snapshot sends empty lines
+    return (usesPsync || this.phase === 'sent') && nowMs - Math.max(session.nowMs, this.progressMs) > timeoutMs;
+  }
+
+  drop(reason: string): void {
+    this.parts.control.logAt('warning', `Replica ${this.replica.name} is disconnected: ${reason}`);
+    this.replica.session.peer?.close();
+  }
+
+  end(): void {
+    this.snapshot?.close();
+    this.snapshot = null;
+    this.replica.onEnd();
+  }
+}

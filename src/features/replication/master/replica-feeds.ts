@@ -1,0 +1,92 @@
+/** The replicas that are connected to this worker. */
+
+import { REPLY_MODE } from '../../../engine/api/reply-mode.ts';
+import type { Session } from '../../../engine/api/session.ts';
+import { CLIENT_FLAG } from '../../../engine/stats/client-records.ts';
+import { COUNTER } from '../../../engine/stats/server-counters.ts';
+import type { Files } from '../../../env/files.ts';
+import type { SyncStep } from '../../../server/threads/thread-messages.ts';
+import type { ReplicaOptions, SyncWish } from '../../../storage/backlog/replica-options.ts';
+import { ReplicaFeed, type ReplicaFeedParts } from './replica-feed.ts';
+import { FileSource, PipeSource } from './snapshot-sources.ts';
+
+/** The id of a replica that has no data yet. */
+const NO_HISTORY = '?';
+
+export interface ReplicaFeedsParts extends ReplicaFeedParts {
+  readonly files: Files;
+  readonly worker: number;
+}
+
+export class ReplicaFeeds {
+  private readonly parts: ReplicaFeedsParts;
+  /** By the id of the connection. */
+  private readonly feeds = new Map<number, ReplicaFeed>();
+
+  constructor(parts: ReplicaFeedsParts) {
+    this.parts = parts;
+  }
+
+  /** See ServerControl.feed. */
+  begin(session: Session, options: ReplicaOptions, wish: SyncWish | null): boolean {
+    const { log, worker, control, counters } = this.parts;
+    const ip = options.ip || session.addr.slice(0, session.addr.lastIndexOf(':')).replace(/^\[|\]$/g, '');
+    const place = log.addReplica(session.id, ip, options.port, session.nowMs);
+    if (place < 0) return false;
+    const name = `${ip}:${options.port}`;
+    const onEnd = (): void => this.forget(session, place, name);
+    const feed = new ReplicaFeed(this.parts, { session, place, name, options, usesPsync: wish !== null, onEnd });
+    this.feeds.set(session.id, feed);
+    session.feed = feed;
+    session.replyMode = REPLY_MODE.replica;
+    session.server.clients.setFlag(session.record, CLIENT_FLAG.replica, true);
+    log.countFeeder(worker, 1);
+    control.log(`Replica ${name} asks for synchronization`);
+    if (wish !== null && !options.isRdbOnly && feed.resume(wish)) {
+      counters[COUNTER.partialSyncs]++;
+      return true;
+    }
+    counters[COUNTER.fullSyncs]++;
+    if (wish !== null && wish.id !== NO_HISTORY) {
+      counters[COUNTER.refusedPartialSyncs]++;
+      control.log(
+        `Partial resynchronization not accepted: the backlog does not have ${wish.id.slice(0, 40)}:${wish.position}`,
+      );
+    }
+    control.send({ kind: 'full-sync', replica: { place, client: session.id, worker, options } });
+    return true;
+  }
+
+  private forget(session: Session, place: number, name: string): void {
+    const { log, worker, control } = this.parts;
+    this.feeds.delete(session.id);
+    session.feed = null;
+    log.removeReplica(place);
+    log.countFeeder(worker, -1);
+    control.log(`Connection with replica ${name} lost.`);
+    control.send({ kind: 'replicas-changed' });
+  }
+
+  /** The replica may have gone meanwhile. */
+  takeStep(client: number, step: SyncStep): void {
+    const feed = this.feeds.get(client);
+    if (step.kind === 'cut') return feed?.announceSnapshot(step);
+    if (step.kind === 'failed') return feed?.drop(`its snapshot is not complete: ${step.problem}`);
+    const source =
+      step.kind === 'file'
+        ? new FileSource(this.parts.files, step.fd, step.bytes)
+        : new PipeSource(step.pipe, step.reader);
+    if (feed === undefined) source.close();
+    else feed.sendSnapshot(source);
+  }
+
+  /** There may be more in the stream or in a pipe, or the stream may have another id. */
+  continue(): void {
+    if (this.feeds.size > 0) for (const feed of this.feeds.values()) feed.continue();
+  }
+
+  /** Called every second. */
+  sweep(nowMs: number): void {
+    for (const feed of this.feeds.values()) feed.sweep(nowMs);
+  }
+}

@@ -1,0 +1,49 @@
+/** What the acceptor does about the replicas of the server as a whole. */
+import type { SettingsStore } from '../../../config/settings-store.ts';
+import { underAllLatchesSoon } from '../../../server/threads/all-latches.ts';
+import { newHistoryId } from '../../../storage/backlog/history-id.ts';
+import type { StreamLog } from '../../../storage/backlog/stream-log.ts';
+import type { ShardAccess } from '../../../storage/shard/shard-access.ts';
+import { NOTIFY, PROCESS, STATE } from '../../../storage/shard/shared-memory.ts';
+import { hasFewReplicas } from './good-replicas.ts';
+
+export class ReplicaWatch {
+  private readonly settings: SettingsStore;
+  private readonly access: ShardAccess;
+  private readonly stream: StreamLog;
+  /** Monotonic ms; 0: nobody has looked yet. */
+  private lastReplicaMs = 0;
+
+  constructor(settings: SettingsStore, access: ShardAccess, stream: StreamLog) {
+    this.settings = settings;
+    this.access = access;
+    this.stream = stream;
+  }
+
+  /** Called every second. */
+  async tick(nowMs: number): Promise<void> {
+    await this.countGoodReplicas(nowMs);
+    const { stream } = this;
+    // a replica keeps its history for the master that it may become
+    const isNeeded = !stream.isOpen || stream.follows || stream.marks.feedBytes > 0 || stream.replicas.all().length > 0;
+    if (isNeeded || this.lastReplicaMs === 0) this.lastReplicaMs = nowMs;
+    const keptMs = this.settings.number('repl-backlog-ttl') * 1000;
+    if (stream.isOpen && keptMs > 0 && nowMs - this.lastReplicaMs > keptMs) await this.closeStream();
+  }
+
+  /** min-replicas-to-write. */
+  async countGoodReplicas(nowMs: number): Promise<void> {
+    const { settings, access, stream } = this;
+    const areFew = (): boolean => hasFewReplicas(settings, stream.replicas, nowMs);
+    if (areFew() === ((access.stateBits() & STATE.fewReplicas) !== 0)) return;
+    await underAllLatchesSoon(access, () => access.setState(STATE.fewReplicas, areFew()));
+  }
+
+  /** No replica has come back in time: changes are no longer recorded, so a later one must begin with a snapshot. */
+  private async closeStream(): Promise<void> {
+    const { access, stream } = this;
+    await underAllLatchesSoon(access, () => {
+      if (stream.close(newHistoryId())) Atomics.and(access.process, PROCESS.notify, ~NOTIFY.stream);
+    });
+  }
+}

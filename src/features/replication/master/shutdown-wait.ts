@@ -1,0 +1,78 @@
+/** Before a master ends, it pauses writes and waits up to shutdown-timeout until MIGRATE has ended and replicas have all changes. On the acceptor. */
+
+import type { SettingsStore } from '../../../config/settings-store.ts';
+import type { Log } from '../../../engine/stats/log.ts';
+import type { Host } from '../../../env/host.ts';
+import { pause } from '../../../env/pauses.ts';
+import type { ClientPause } from '../../../server/main/pause-switch.ts';
+import type { ReplicaFigures } from '../../../storage/backlog/replica-table.ts';
+import type { StreamLog } from '../../../storage/backlog/stream-log.ts';
+
+const POLL_MS = 2;
+
+export interface ShutdownWaitParts {
+  readonly host: Host;
+  readonly settings: SettingsStore;
+  readonly log: Log;
+  readonly stream: StreamLog;
+  readonly clientPause: ClientPause;
+}
+
+export class ShutdownWait {
+  private readonly parts: ShutdownWaitParts;
+  private state: 'idle' | 'waiting' | 'hurried' | 'aborted' = 'idle';
+
+  constructor(parts: ShutdownWaitParts) {
+    this.parts = parts;
+  }
+
+  /** False: the shutdown was aborted. Writes stay paused until `release`. */
+  async wait(): Promise<boolean> {
+    const { host, settings, stream, clientPause } = this.parts;
+    if (stream.follows || (this.online().length === 0 && !clientPause.isMovingKeys)) return true;
+    this.state = 'waiting';
+    stream.shutdownMs = host.clock.monotonicMs() + settings.number('shutdown-timeout') * 1000;
+    const mayWait = () => this.state === 'waiting' && host.clock.monotonicMs() < stream.shutdownMs;
+    await clientPause.hold(this);
+    await clientPause.waitForMoves(mayWait);
+    const offset = stream.headNow();
+    while (mayWait() && this.lagging(offset).length > 0) {
+      stream.askForAll();
+      await pause(POLL_MS);
+    }
+    return this.finish(offset);
+  }
+
+  private finish(offset: number): boolean {
+    const { log } = this.parts;
+    const isAborted = this.state === 'aborted';
+    this.state = 'idle';
+    if (isAborted) return false;
+    const [all, lagging] = [this.online().length, this.lagging(offset)];
+    for (const { ip, port, acked } of lagging)
+      log.line('warning', `Lagging replica ${ip}:${port} reported offset ${offset - acked} behind master`);
+    log.line('notice', `${all - lagging.length} of ${all} replicas are in sync when shutting down.`);
+    return true;
+  }
+
+  private online(): ReplicaFigures[] {
+    return this.parts.stream.replicas.all().filter(({ isOnline }) => isOnline);
+  }
+
+  private lagging(offset: number): ReplicaFigures[] {
+    return this.online().filter(({ acked }) => acked < offset);
+  }
+
+  /** Ends the wait early. False: there is none. */
+  interrupt(how: 'hurried' | 'aborted'): boolean {
+    if (this.state !== 'waiting') return false;
+    this.state = how;
+    return true;
+  }
+
+  /** The server goes on. */
+  release(): void {
+    this.parts.stream.shutdownMs = 0;
+    this.parts.clientPause.release(this);
+  }
+}

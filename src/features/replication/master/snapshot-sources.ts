@@ -1,0 +1,86 @@
+/** A snapshot as a replica gets it: `$<length>` and a file, or `$EOF:<mark>`, the bytes of a pipe, and the mark again. */
+import { BroadcastPipe, PIPE, type PipeMemory } from '../../../../native-free-shm/broadcast-pipe.ts';
+import { closeQuietly, type Files } from '../../../env/files.ts';
+import { randomHex } from '../../../env/random.ts';
+
+const MARK_BYTES = 20;
+
+export interface SnapshotSource {
+  readonly header: string;
+  /** The replica finds the end only if nothing follows the mark. So the stream waits for its first acknowledgement. */
+  readonly endsWithMark: boolean;
+  readonly isComplete: boolean;
+  /** Why the rest will not come, or ''. */
+  readonly problem: string;
+  /** Copies the next bytes into `to`. Returns how many; 0: there are none now. */
+  read(to: Buffer): number;
+  close(): void;
+}
+
+export class FileSource implements SnapshotSource {
+  readonly header: string;
+  readonly endsWithMark = false;
+  problem = '';
+  private readonly files: Files;
+  private readonly fd: number;
+  private readonly bytes: number;
+  private position = 0;
+
+  constructor(files: Files, fd: number, bytes: number) {
+    this.header = `$${bytes}\r\n`;
+    this.files = files;
+    this.fd = fd;
+    this.bytes = bytes;
+  }
+
+  get isComplete(): boolean {
+    return this.position === this.bytes;
+  }
+
+  read(to: Buffer): number {
+    try {
+      const bytes = this.files.readAt(this.fd, to, 0, to.length, this.position);
+      if (bytes === 0) this.problem = 'the file of its snapshot is too short';
+      this.position += bytes;
+      return bytes;
+    } catch (error) {
+      this.problem = `its snapshot cannot be read: ${(error as Error).message}`;
+      return 0;
+    }
+  }
+
+  close(): void {
+    closeQuietly(this.files, this.fd);
+  }
+}
+
+export class PipeSource implements SnapshotSource {
+  private readonly mark = randomHex(MARK_BYTES);
+  readonly header = `$EOF:${this.mark}\r\n`;
+  readonly endsWithMark = true;
+  isComplete = false;
+  private readonly pipe: BroadcastPipe;
+  private readonly reader: number;
+
+  constructor(pipe: PipeMemory, reader: number) {
+    this.pipe = new BroadcastPipe(pipe);
+    this.reader = reader;
+  }
+
+  get problem(): string {
+    return this.pipe.isGone(this.reader)
+      ? 'it reads its snapshot so slowly that writes would wait (snapshot-memory)'
+      : '';
+  }
+
+  read(to: Buffer): number {
+    const bytes = this.pipe.read(this.reader, to);
+    if (bytes !== PIPE.ended) return Math.max(bytes, 0);
+    this.isComplete = true;
+    return to.write(this.mark, 'latin1');
+  }
+
+  close(): void {
+    if (!this.isComplete) this.pipe.remove(this.reader);
+  }
+}

@@ -1,0 +1,124 @@
+/** Commands that replicas send to their master: PSYNC, SYNC and REPLCONF. */
+
+import { ERR } from '../../engine/api/errors.ts';
+import { longArgument } from '../../engine/api/integer-arguments.ts';
+import type { Session } from '../../engine/api/session.ts';
+import type { Args } from '../../resp/args.ts';
+import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import { defaultReplicaOptions, type ReplicaOptions, type SyncWish } from '../../storage/backlog/replica-options.ts';
+import { MOST_ADDRESS_BYTES } from '../../storage/backlog/replica-table.ts';
+import { FAILOVER, LINK } from '../../storage/backlog/replication-memory.ts';
+
+const TOO_MANY = 'ERR there are too many replicas';
+const MOST_PORT = 65535;
+const NO_LINK = "NOMASTERLINK Can't SYNC while not connected with my master";
+const STOPPED = "NOMASTERLINK Can't SYNC while I cannot apply the data of my master";
+const FAILING_OVER = "NOMASTERLINK Can't SYNC while failing over";
+const FROM_MASTER = "ERR A master can't SYNC on the link to its replica";
+const WITH_RAFT = 'ERR A Raft group has no replicas. Add a node with raft-join';
+const FILTERED = 'ERR A filtered snapshot requires REPLCONF RDB-ONLY 1';
+
+/** PSYNC id offset: continues after byte `offset` - 1 of the history `id`, or begins with a snapshot. */
+export function psync(session: Session, args: Args, reply: ReplyWriter): void {
+  const offset = longArgument(args, 2, reply);
+  if (Number.isNaN(offset))
+    return session.server.control.log(`Replica ${session.addr} asks for synchronization but with a wrong offset`);
+  if (args.count > 3 && args.equalsIgnoreCase(3, 'failover')) {
+    const refusal = becomeMaster(session, args.text(1));
+    if (refusal !== null) return reply.error(refusal);
+  }
+  synchronize(session, { id: args.text(1), position: offset - 1 }, reply);
+}
+
+/** The master hands its role over to this replica, and becomes its replica. Returns an error or null. */
+function becomeMaster({ server }: Session, id: string): string | null {
+  const { replication, settings, control } = server;
+  if (server.bus) return 'ERR PSYNC FAILOVER not allowed in cluster mode.';
+  if (!replication.follows) return "ERR PSYNC FAILOVER can't be sent to a master.";
+  if (replication.isStopped) return `ERR PSYNC FAILOVER refused: ${replication.applyError.text}`;
+  if (id !== replication.id) return 'ERR PSYNC FAILOVER replid must match my replid.';
+  settings.change(() => new Map([['replicaof', '']]));
+  control.settingsChanged(['replicaof']);
+  return null;
+}
+
+export function sync(session: Session, _args: Args, reply: ReplyWriter): void {
+  synchronize(session, null, reply);
+}
+
+/** The answer is no reply: the feed sends it. */
+function synchronize(session: Session, wish: SyncWish | null, reply: ReplyWriter): void {
+  // a replica that is served already
+  if (session.feed !== null) return;
+  if (session.peer === null) return reply.error(FROM_MASTER);
+  // the stream would show changes before they are committed
+  if (session.server.raft !== null) return reply.error(WITH_RAFT);
+  const { replication, control } = session.server;
+  const options = optionsOf(session);
+  if (replication.failover !== FAILOVER.none) return reply.error(FAILING_OVER);
+  if (replication.follows && replication.link.state !== LINK.connected) return reply.error(NO_LINK);
+  if (replication.isStopped) return reply.error(STOPPED);
+  if (options.content !== 'all' && !options.isRdbOnly) return reply.error(FILTERED);
+  if (!control.feed(session, options, wish)) reply.error(TOO_MANY);
+}
+
+function optionsOf(session: Session): ReplicaOptions {
+  session.replicaOptions ??= defaultReplicaOptions();
+  return session.replicaOptions;
+}
+
+export function replconf(session: Session, args: Args, reply: ReplyWriter): void {
+  if (args.count % 2 === 0) return reply.error(ERR.SYNTAX);
+  for (let i = 1; i < args.count; i += 2) {
+    if (args.equalsIgnoreCase(i, 'ack')) return acknowledge(session, args, i);
+    // the master sends it to replicas
+    if (args.equalsIgnoreCase(i, 'getack')) return;
+    const error = setOption(optionsOf(session), args.text(i), args.text(i + 1));
+    if (error !== null) return reply.error(error);
+  }
+  reply.ok();
+}
+
+/** Returns an error or null. */
+function setOption(options: ReplicaOptions, name: string, value: string): string | null {
+  const word = value.toLowerCase();
+  switch (name.toLowerCase()) {
+    case 'listening-port':
+      if (!/^\d+$/.test(value) || Number(value) > MOST_PORT) return ERR.NOT_INTEGER;
+      options.port = Number(value);
+      return null;
+    case 'ip-address':
+      if (value.length > MOST_ADDRESS_BYTES)
+        return `ERR REPLCONF ip-address provided by replica instance is too long: ${value.length} bytes`;
+      // INFO shows it, and Sentinel parses INFO
+      if (/[^!-~]|,/.test(value)) return 'ERR REPLCONF ip-address provided by replica instance is not an address';
+      options.ip = value;
+      return null;
+    case 'capa':
+      options.takesMarkedEnd ||= word === 'eof';
+      options.takesNewId ||= word === 'psync2';
+      options.isSkein ||= word === 'skein';
+      return null;
+    case 'version':
+      // Replicas of Valkey and Skein name it. Only `capa skein` chooses the form of the snapshot here.
+      return null;
+    case 'rdb-only':
+      if (value !== '0' && value !== '1') return 'ERR value is out of range, value must between 0 and 1';
+      options.isRdbOnly = value === '1';
+      return null;
+    case 'rdb-filter-only':
+      if (word !== '' && word !== 'functions') return `ERR Unsupported rdb-filter-only option: ${value}`;
+      options.content = word === '' ? 'nothing' : 'functions';
+      return null;
+    default:
+      return `ERR Unrecognized REPLCONF option: ${name}`;
+  }
+}
+
+/** REPLCONF ACK offset [FACK offset] [STOPPED 1]. It has no reply. */
+function acknowledge({ feed }: Session, args: Args, at: number): void {
+  const offset = Number(args.text(at + 1));
+  const synced = args.count > at + 3 && args.equalsIgnoreCase(at + 2, 'fack') ? Number(args.text(at + 3)) : -1;
+  const hasStopped = args.equalsIgnoreCase(args.count - 2, 'stopped');
+  if (Number.isSafeInteger(offset) && Number.isSafeInteger(synced)) feed?.acknowledge(offset, synced, hasStopped);
+}

@@ -1,0 +1,90 @@
+/**
+ * Begins and ends the state of a replica that cannot apply its master's data (rule "a replica that differs says so").
+ *
+ * A file beside `dbfilename` carries the state over a restart. Without it, a replica that restarts while its master is dead would offer
+ * itself for the failover, although it lacks every write behind the error.
+ */
+
+import type { SettingsStore } from '../../../config/settings-store.ts';
+import type { Log } from '../../../engine/stats/log.ts';
+import { readWhole, replaceFile, systemFiles } from '../../../env/files.ts';
+import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
+import type { StreamLog } from '../../../storage/backlog/stream-log.ts';
+import { refuseStaleReads } from './role-switch.ts';
+
+const ADVICE =
+  'This replica applies nothing more and cannot be elected. To go on with data that differs, set replica-ignore-apply-errors yes.';
+
+const fileName = (settings: SettingsStore): string => `${settings.path('dbfilename')}.apply-error`;
+const filePath = (settings: SettingsStore): string => `${settings.path('dir')}/${fileName(settings)}`;
+
+/** Takes up the state of the last run. The acceptor calls it at the start, before clients or the cluster can ask for the role. */
+export function restoreApplyError(settings: SettingsStore, stream: StreamLog, log: Log): void {
+  const path = filePath(settings);
+  if (!systemFiles.exists(path)) return;
+  const match = /^(\d{1,15}) (.+)\n$/.exec(readWhole(systemFiles, path).toString('latin1'));
+  // A damaged file does not tell which offset ends the state, so only a full sync does.
+  if (match === null) stream.applyError.set(`${path} is damaged`, Number.MAX_SAFE_INTEGER);
+  else stream.applyError.set(match[2], Number(match[1]));
+  log.line('warning', `Before the restart this server could not follow its master: ${stream.applyError.text}`);
+}
+
+/** Runs on worker 0. */
+export class ApplyErrors {
+  private readonly worker: WorkerThread;
+
+  constructor(worker: WorkerThread) {
+    this.worker = worker;
+  }
+
+  /** The operator accepts data that differs from the master's. */
+  get areIgnored(): boolean {
+    return this.worker.settings.flag('replica-ignore-apply-errors');
+  }
+
+  /** Begins the state at the present offset, unless errors are ignored. `reason` is one line for INFO and the log. */
+  report(reason: string): void {
+    if (this.areIgnored) return;
+    const { replication, settings, access, control } = this.worker;
+    const { applyError } = replication;
+    // A failed full sync may have dropped the data, and its offset with it.
+    applyError.set(reason, Math.max(replication.headNow(), applyError.exists ? applyError.offset : 0));
+    refuseStaleReads(settings, access, replication);
+    control.logAt('warning', `Replication has stopped: ${applyError.text}. ${ADVICE}`);
+    const content = Buffer.from(`${applyError.offset} ${applyError.text}\n`, 'latin1');
+    this.changeFile(() => replaceFile(systemFiles, settings.path('dir'), fileName(settings), content));
+  }
+
+  /** Ends the state if the replica has now applied the stream beyond the place of the error. */
+  noteApplied(offset: number): void {
+    const { applyError } = this.worker.replication;
+    if (applyError.exists && offset > applyError.offset) this.end('the stream could be applied this time');
+  }
+
+  /** Ends the state if the operator has decided so, by the setting or by making this server a master. */
+  followSettings(): void {
+    if (!this.worker.replication.follows)
+      this.end('this server is a master now, without the writes that it has missed');
+    else if (this.areIgnored) this.end('replica-ignore-apply-errors is set');
+  }
+
+  /** Ends the state, if there is one. `reason` is for the log. */
+  end(reason: string): void {
+    const { replication, settings, access, control } = this.worker;
+    if (!replication.applyError.exists) return;
+    this.changeFile(() => systemFiles.remove(filePath(settings)));
+    replication.applyError.clear();
+    refuseStaleReads(settings, access, replication);
+    control.logAt('warning', `The replication error is cleared: ${reason}`);
+  }
+
+  /** A replica needs no writable disk, so a failure only gets a warning. */
+  private changeFile(change: () => void): void {
+    try {
+      change();
+    } catch (error) {
+      if (!(error instanceof Error && 'syscall' in error)) throw error;
+      this.worker.control.logAt('warning', `A restart will not know of this change: ${error.message}`);
+    }
+  }
+}

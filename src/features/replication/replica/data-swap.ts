@@ -1,0 +1,44 @@
+/** Makes the hidden databases the visible ones. A worker does it, because clients that watch, cache or wait for keys must be notified. */
+
+import { underAllLatchesSoon } from '../../../server/threads/all-latches.ts';
+import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
+import { newHistoryId } from '../../../storage/backlog/history-id.ts';
+import { openJournal } from '../../../storage/journal/journal-memory.ts';
+import type { DataSwap } from '../sync-messages.ts';
+import { adoptHistory } from './role-switch.ts';
+
+export async function swapData(worker: WorkerThread, { place, libraries, journals }: DataSwap): Promise<void> {
+  const { access, replication, scripting, start, executor } = worker;
+  worker.readClock();
+  await underAllLatchesSoon(access, () => {
+    for (const [shard, file] of journals.entries()) openJournal(start.journal, shard, file);
+    adoptHistory(access, replication, place);
+    // FAILOVER ABORT can promote the server at any moment
+    if (!replication.follows) replication.promote(newHistoryId());
+    scripting.store.flushLibraries();
+    for (const code of libraries) scripting.storeLibrary(Buffer.from(code, 'latin1'));
+    for (const versions of access.versions) versions.reset();
+    swapDatabases(worker);
+  });
+  executor.batch.clear();
+  worker.dispatcher.publish();
+  worker.control.send({ kind: 'data-swapped' });
+}
+
+function swapDatabases({ executor, args, reply }: WorkerThread): void {
+  const { ctx } = executor;
+  for (let shard = 0; shard < ctx.shards; shard++) ctx.held[shard] = shard;
+  ctx.heldCount = ctx.shards;
+  ctx.begin(args, reply, 0, executor.enterShards(), true);
+  for (const ks of ctx.spaces) {
+    for (let db = 0; db < ks.databases; db++) {
+      ctx.flush(ks, db);
+      // only new keys count, or a save point would replace the last snapshot by nothing after a failed load
+      ctx.dirty += ks.count(ks.databases + db);
+      ctx.signalSwap(ks, db, ks.databases + db);
+      ks.swap(db, ks.databases + db);
+    }
+  }
+  ctx.stageEffects(null);
+  executor.publish();
+}

@@ -1,0 +1,65 @@
+/** The acceptor has the workers load the master's snapshot into the hidden databases (src/features/replication/replica/sync-load.ts). */
+import { statSync } from 'node:fs';
+import { BroadcastPipe } from '../../../../native-free-shm/broadcast-pipe.ts';
+import type { Acceptor } from '../../../server/main/acceptor.ts';
+import { sumOfLoads } from '../../../server/persistence/load-requests.ts';
+import { loadingWorkers } from '../../../server/persistence/load-shares.ts';
+import { DamageError } from '../../../storage/files/damage.ts';
+import { UNSUMMED } from '../../../storage/files/rdb-input.ts';
+import { beginShardLoad } from '../../../storage/shard/load-progress.ts';
+import type { LoadShare, SyncLoaded, SyncSource } from '../sync-messages.ts';
+
+/** Returns when no worker loads any more. */
+export async function loadHidden(acceptor: Acceptor, source: SyncSource): Promise<SyncLoaded> {
+  const of = loadingWorkers(acceptor.access);
+  // the pipe has a place for each worker that could run
+  if (typeof source !== 'string') new BroadcastPipe(source).removeAll(of);
+  const outcomes = await Promise.all(Array.from({ length: of }, (_, part) => loadBy(acceptor, source, { part, of })));
+  const failures = outcomes.filter((outcome) => 'problem' in outcome);
+  if (failures.length > 0) return failures.find(({ cause }) => cause !== 'cut') ?? failures[0];
+  const parts = outcomes.filter((outcome) => 'loaded' in outcome);
+  try {
+    const loaded = sumOfLoads(
+      'The snapshot of the master',
+      parts.map((part) => part.loaded),
+      acceptor.log,
+    );
+    const db = missingDatabase(acceptor, loaded.streamDb);
+    if (db < 0) return { loaded, libraries: parts[0].libraries };
+    return {
+      problem: `the master uses database ${db}, which this server does not have`,
+      cause: 'unsupported',
+    };
+  } catch (error) {
+    if (!(error instanceof DamageError)) throw error;
+    return { problem: error.message, cause: 'other' };
+  }
+}
+
+/** Returns a database that the snapshot uses and clients cannot select, or -1. A cluster of Valkey can have several, this one only one. */
+function missingDatabase({ access, settings, memory }: Acceptor, streamDb: number): number {
+  const { databases } = memory.shared;
+  if (streamDb >= databases) return streamDb;
+  if (!settings.flag('cluster-enabled')) return -1;
+  // No thread changes the hidden databases now, so they can be counted without latches.
+  for (let db = 1; db < databases; db++) if (access.spaces.some((ks) => ks.count(databases + db) > 0)) return db;
+  return -1;
+}
+
+async function loadBy(acceptor: Acceptor, source: SyncSource, share: LoadShare): Promise<SyncLoaded> {
+  const { host, settings, supervisor, access } = acceptor;
+  const worker = share.part;
+  const bytes = typeof source === 'string' ? statSync(source, { throwIfNoEntry: false })?.size : 0;
+  beginShardLoad(access.headers[worker], host.clock.monotonicMs(), bytes ?? 0);
+  const sumShare = settings.flag('rdbchecksum') ? share : UNSUMMED;
+  const freesFirst = !settings.flag('replica-lazy-flush');
+  const done = supervisor.next(worker, 'sync-loaded');
+  supervisor.send(worker, { kind: 'load-sync', source, share, sumShare, freesFirst });
+  const { outcome } = await done;
+  if ('problem' in outcome && typeof source !== 'string') {
+    // the others would wait for bytes that have no room in the pipe
+    new BroadcastPipe(source).removeAll();
+    access.ringWorkers();
+  }
+  return outcome;
+}

@@ -1,0 +1,73 @@
+/** Carries the replication history over a restart, so that a master and its replicas go on without a full synchronization. */
+
+import { DurabilityRules } from '../../../engine/api/durability-rules.ts';
+import { SAVE } from '../../../engine/stats/save-state.ts';
+import { ReplyWriter } from '../../../resp/reply-writer.ts';
+import type { Acceptor } from '../../../server/main/acceptor.ts';
+import { placeOf } from '../../../server/persistence/data-directory.ts';
+import { isClaimed } from '../../../server/persistence/folder-claim.ts';
+import { savePlace } from '../../../server/persistence/saved-place.ts';
+import { newHistoryId } from '../../../storage/backlog/history-id.ts';
+import type { StreamLog } from '../../../storage/backlog/stream-log.ts';
+import { JournalControl } from '../../../storage/journal/journal-control.ts';
+import { POLICY } from '../../../storage/journal/journal-memory.ts';
+import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
+import { LOADING_BITS } from '../../../storage/shard/shared-memory.ts';
+import { adoptHistory, switchRole } from './role-switch.ts';
+
+/** At the end of a clean shutdown. */
+export function saveHistory({ settings, access, memory, stream, log }: Acceptor): void {
+  const place = stream.place();
+  const home = placeOf(settings);
+  const hasAllData =
+    new JournalControl(memory.journal).policy(0) !== POLICY.none &&
+    !new DurabilityRules(settings.text('durability-rule')).hasNone &&
+    (access.stateBits() & LOADING_BITS) === 0;
+  if (place === null || !hasAllData || !isClaimed(access.process, home)) return;
+  try {
+    savePlace(home, memory.journal, place);
+  } catch (error) {
+    log.line('warning', `The replication offset cannot be saved: ${(error as Error).message}`);
+  }
+}
+
+/** At the start, under all latches, when the data is loaded: takes the role, and the place that the files name. */
+export function resumeHistory({ host, settings, access, memory, stream, dataDirectory }: Acceptor): void {
+  const place = dataDirectory.streamPlace;
+  switchRole(settings, access, stream);
+  if (place === null) return;
+  adoptHistory(access, stream, place);
+  if (stream.follows) return;
+  // replicas may have changes that came after the files were written
+  stream.promote(newHistoryId());
+  // with a journal, maintenance removes expired keys and journals that
+  if (dataDirectory.hasDataSet) return;
+  const saves = new Float64Array(memory.saves);
+  for (const ks of access.spaces) {
+    const expired = removeExpired(ks, stream, host.clock.wallMs());
+    saves[SAVE.expiredKeys] += expired;
+    saves[SAVE.loadedKeys] -= expired;
+  }
+}
+
+/** Replicas still have these keys, so each needs a DEL. Returns their number. */
+function removeExpired(ks: Keyspace, stream: StreamLog, nowMs: number): number {
+  const record = new ReplyWriter();
+  let count = 0;
+  for (let db = 0; db < ks.databases; db++) {
+    for (; ks.deadlines.firstDeadline(db) <= nowMs; count++) {
+      const h = ks.deadlines.firstEntry(db);
+      ks.key(h);
+      record.rewind(0);
+      record.array(2);
+      record.bulkText('DEL');
+      record.bulk(ks.kBuf, ks.kStart, ks.kEnd);
+      stream.begin();
+      stream.select(db);
+      stream.put(record.buf, 0, record.pos);
+      stream.commit();
+      ks.remove(db, h);
+    }
+  }
+  return count;
+}

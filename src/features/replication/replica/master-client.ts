@@ -1,0 +1,185 @@
+/** The master as a client of its replica, while the link is up: applies its commands in turns, and acknowledges them. */
+
+import { areSynced } from '../../../engine/api/journal-stamps.ts';
+import { Session } from '../../../engine/api/session.ts';
+import { CLIENT_FLAG } from '../../../engine/stats/client-records.ts';
+import { COUNTER } from '../../../engine/stats/server-counters.ts';
+import { addressText, socketFd } from '../../../server/net/socket-adoption.ts';
+import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
+import { SyncedOffset } from '../synced-offset.ts';
+import type { ApplyErrors } from './apply-errors.ts';
+import { MasterCommands, STOP } from './master-commands.ts';
+import type { MasterError } from './master-errors.ts';
+import { LinkError, type MasterSocket } from './master-socket.ts';
+
+/** Commands run for this long before other clients get their turn. */
+const TURN_MS = 4;
+
+export class MasterClient {
+  private readonly worker: WorkerThread;
+  private readonly socket: MasterSocket;
+  private readonly session: Session;
+  private readonly commands: MasterCommands;
+  private readonly synced: SyncedOffset;
+  private readonly applyErrors: ApplyErrors;
+  private readonly resume: () => void;
+  /** Offset of the first byte of the input. */
+  private offset: number;
+  private spentMs = 0;
+  /** The offset of the last GETACK, and the last FACK. */
+  private asked = -1;
+  private toldSynced = -1;
+
+  /** `resume`: has `apply` called again. */
+  constructor(worker: WorkerThread, socket: MasterSocket, applyErrors: ApplyErrors, resume: () => void) {
+    const { executor, dispatcher, scripting, evictor, reply, replication: log, access } = worker;
+    this.worker = worker;
+    this.socket = socket;
+    this.applyErrors = applyErrors;
+    this.resume = resume;
+    this.offset = log.headNow();
+    this.synced = new SyncedOffset(-1, (stamps) => areSynced(worker.durability.journals, stamps));
+    const session = (this.session = openSession(worker, socket));
+    this.commands = new MasterCommands({
+      ...{ executor, transactions: dispatcher.transactions, scripting, evictor, reply, log, session },
+      stateBits: () => access.stateBits(),
+      ignoresErrors: () => applyErrors.areIgnored,
+      failed: (error) => this.reportFailure(error),
+      askedForAck: () => {
+        this.asked = log.headNow();
+        this.acknowledge();
+      },
+    });
+  }
+
+  get isKilled(): boolean {
+    return this.worker.clientRecords.killWanted(this.session.record);
+  }
+
+  /** A write has failed. Only a new connection can bring it again. */
+  get hasStopped(): boolean {
+    return this.commands.stop === STOP.failed;
+  }
+
+  /** Runs commands that have come. True: it needs more input. `turnMs`: how long it may take. Throws LinkError. */
+  apply(turnMs = TURN_MS): boolean {
+    const { socket, worker } = this;
+    worker.replication.link.noteRead(this.offset + socket.bytes);
+    if (this.hasStopped) this.discardInput();
+    const mayRun = socket.bytes > 0 && this.spentMs < turnMs && !this.isKilled && !this.waitsForDisk();
+    if (!mayRun) this.commands.leavePriority();
+    const needsMore = mayRun && this.runTurn(turnMs);
+    if (this.asked > this.toldSynced) this.reportSynced();
+    return needsMore || this.hasStopped;
+  }
+
+  /** Unread input would fill the master's memory until it closes the connection, and then it would make a snapshot for nothing. */
+  private discardInput(): void {
+    const { socket } = this;
+    this.offset += socket.bytes;
+    socket.frameBytes = 0;
+    socket.use(socket.bytes);
+  }
+
+  /** After a failed fsync nothing may change until all data is in new files (rule "a failed fsync is final"). */
+  private waitsForDisk(): boolean {
+    const { durability, settings } = this.worker;
+    return durability.diskBroken() && (durability.syncFailed() || !settings.flag('replica-ignore-disk-write-errors'));
+  }
+
+  private runTurn(turnMs: number): boolean {
+    const { socket, commands, worker } = this;
+    const { clock } = worker.host;
+    this.session.nowMs = worker.readClock();
+    const beganMs = clock.steadyMs();
+    const bytes = commands.run(socket.unread(), beganMs + turnMs - this.spentMs);
+    socket.use(bytes);
+    socket.frameBytes = commands.reader.needBytes;
+    this.offset += bytes;
+    if (bytes > 0) this.endBatch();
+    if (this.hasStopped) this.acknowledge();
+    else if (bytes > 0) this.applyErrors.noteApplied(worker.replication.headNow());
+    if (commands.stop === STOP.malformed) {
+      this.applyErrors.report(`the stream of the master cannot be read: ${commands.reader.error}`);
+      throw new LinkError(commands.reader.error);
+    }
+    // one iteration of the event loop brings many reads, so their times add up
+    this.spentMs += clock.steadyMs() - beganMs;
+    if (this.spentMs >= turnMs || commands.stop === STOP.time) worker.host.soon(this.nextTurn);
+    return commands.stop === STOP.input;
+  }
+
+  private readonly nextTurn = (): void => {
+    this.spentMs = 0;
+    this.resume();
+  };
+
+  private endBatch(): void {
+    const { durability, dispatcher, clientRecords } = this.worker;
+    const { record, nowMs, lastCommand, db } = this.session;
+    durability.drainAll();
+    if (durability.journals.some(({ shard }) => durability.isAlways(shard))) durability.control.requestSync();
+    clientRecords.touch(record, nowMs, lastCommand, db);
+    dispatcher.publish();
+  }
+
+  /** A client of the master may be in WAITAOF: acknowledges as soon as more is synced (rule "register, then check again"). */
+  private reportSynced(): void {
+    const { durability, replication, start } = this.worker;
+    if (!durability.journals[0].enabled) return;
+    durability.control.register(start.thread);
+    if (this.syncedUpTo(replication.headNow()) > this.toldSynced) this.acknowledge();
+  }
+
+  acknowledge(): void {
+    const { durability, replication } = this.worker;
+    // what is acknowledged must survive the end of the process
+    durability.drainAll();
+    const offset = replication.headNow();
+    this.toldSynced = this.syncedUpTo(offset);
+    const synced = this.toldSynced < 0 ? [] : ['FACK', this.toldSynced];
+    // A Skein master then leaves this replica out of min-replicas-to-write. Redis and Valkey ignore the pair.
+    const stopped = replication.applyError.exists ? ['STOPPED', 1] : [];
+    this.socket.send(['REPLCONF', 'ACK', offset, ...synced, ...stopped]);
+  }
+
+  /** The FACK of an acknowledgement; -1: there is none. */
+  private syncedUpTo(applied: number): number {
+    const { journals } = this.worker.durability;
+    return journals.every((journal) => journal.enabled) ? this.synced.update(applied, journals) : -1;
+  }
+
+  /** Clients of a writable replica can cause such errors, so propagation-error-behavior never ends that one. */
+  private reportFailure({ name, error, isFatal }: MasterError): void {
+    const { control, settings, counters } = this.worker;
+    const text = `The command '${name}' of the master has failed: ${error}`;
+    counters[COUNTER.failedMasterCommands]++;
+    control.logAt('warning', `== CRITICAL == ${text}`);
+    if (isFatal) this.applyErrors.report(`the command '${name}' of the master has failed: ${error}`);
+    if (settings.text('propagation-error-behavior') !== 'ignore' && settings.flag('replica-read-only'))
+      control.die(new Error(`${text} (propagation-error-behavior)`));
+  }
+
+  close(): void {
+    this.commands.close();
+    this.worker.clientRecords.close(this.session.record);
+  }
+}
+
+function openSession({ server }: WorkerThread, { socket }: MasterSocket): Session {
+  const session = new Session(server, server.clients.nextId());
+  const addr = (session.addr = addressText(socket.remoteAddress, socket.remotePort));
+  const laddr = (session.laddr = addressText(socket.localAddress, socket.localPort));
+  session.user = server.users.server;
+  session.authenticated = true;
+  session.record = server.clients.open({
+    id: session.id,
+    addr,
+    laddr,
+    fd: socketFd(socket),
+    nowMs: server.monotonicMs(),
+  });
+  if (session.record < 0) throw new LinkError('there are too many clients');
+  server.clients.setFlag(session.record, CLIENT_FLAG.master, true);
+  return session;
+}

@@ -1,0 +1,340 @@
+/**
+ * Runs the commands that the master of this server sends, in their order. Nothing refuses them, and no key expires for them: the master has
+ * decided already. One object per connection.
+ *
+ * Each command goes into this server's own replication stream as it came, before its latches are released. So the stream has the offsets of
+ * the master, and other replicas can follow this one.
+ *
+ * Invariant 1: before EXEC, the commands of a transaction are neither run nor in the stream. If the connection is lost, the master sends them
+ *              again.
+ * Invariant 2: after STOP.failed, data and stream end before the failed command, or before its transaction.
+ */
+
+import { arityError, type Command } from '../../../engine/api/command.ts';
+import { ERR } from '../../../engine/api/errors.ts';
+import type { Session } from '../../../engine/api/session.ts';
+import { newTransaction } from '../../../engine/api/transaction.ts';
+import { unwrapRecord } from '../../../engine/api/wrapped-records.ts';
+import { countCall } from '../../../engine/dispatch/call-statistics.ts';
+import type { Evictor } from '../../../engine/dispatch/evictor.ts';
+import { BUSY, DONE, type Executor, GATE } from '../../../engine/dispatch/executor.ts';
+import { beginBuild, continueBuild, endBuild, hasLongPayload } from '../../../engine/dispatch/long-payloads.ts';
+import { feedMonitors } from '../../../engine/dispatch/monitor-feed.ts';
+import { PipelineReader } from '../../../engine/dispatch/pipeline-reader.ts';
+import { routeError, SEVERAL_SHARDS } from '../../../engine/dispatch/shard-router.ts';
+import type { Transactions } from '../../../engine/dispatch/transactions.ts';
+import type { ScriptRuntime } from '../../../engine/scripting/script-runtime.ts';
+import { COUNTER } from '../../../engine/stats/server-counters.ts';
+import { Args } from '../../../resp/args.ts';
+import { parseLong } from '../../../resp/numbers.ts';
+import { replyEnd } from '../../../resp/reply-end.ts';
+import { ReplyWriter } from '../../../resp/reply-writer.ts';
+import { NEED_MORE, RequestReader } from '../../../resp/request-reader.ts';
+import type { OwingClient } from '../../../storage/backlog/owed-bytes.ts';
+import { LINK } from '../../../storage/backlog/replication-memory.ts';
+import type { StreamLog } from '../../../storage/backlog/stream-log.ts';
+import type { PayloadBuild } from '../../../storage/keyspace/payload-build.ts';
+import { PROCESS_BITS, STATE, WAIT_BITS } from '../../../storage/shard/shared-memory.ts';
+import { MasterBatch } from './master-batch.ts';
+import { type MasterError, MasterErrors } from './master-errors.ts';
+import { MasterUndo } from './master-undo.ts';
+
+/**
+ * Why `run` has returned. `input`: no whole command is left. `time`: call again soon. `waiting`: call again when this thread's doorbell
+ * rings. `failed`: a write could not be applied, and no further command runs.
+ */
+export const STOP = { input: 0, time: 1, waiting: 2, malformed: 3, failed: 4 } as const;
+
+const LF = 10;
+/** A command requests priority for its latches after this number of attempts. */
+const ATTEMPTS_BEFORE_PRIORITY = 8;
+const HOLDING_BITS = WAIT_BITS | STATE.loading | STATE.shuttingDown;
+/** More than for clients: one thread applies what all workers of the master have taken. */
+const BATCH_COMMANDS = 64;
+const QUEUE_BYTES = 64 * 1024;
+/** It stands for any argument of SELECT that is no possible database. */
+const MAX_DATABASE = 2 ** 31 - 1;
+const EXEC = Args.of('EXEC');
+
+function writesDatabase(command: Command): boolean {
+  return command.isScript || command.fullName === 'flushdb' || (command.isWrite && command.spec.keys.length > 0);
+}
+
+export interface MasterCommandsParts {
+  readonly executor: Executor;
+  readonly transactions: Transactions;
+  readonly scripting: ScriptRuntime;
+  readonly evictor: Evictor;
+  readonly reply: ReplyWriter;
+  readonly log: StreamLog;
+  readonly session: Session;
+  stateBits(): number;
+  /** The setting replica-ignore-apply-errors. */
+  ignoresErrors(): boolean;
+  /** A command has failed. No latch is held. */
+  failed(error: MasterError): void;
+  /** REPLCONF GETACK. Its own bytes are not in the stream yet. */
+  askedForAck(): void;
+}
+
+export class MasterCommands implements OwingClient {
+  readonly reader = new RequestReader();
+  stop: number = STOP.input;
+  private readonly parts: MasterCommandsParts;
+  private readonly pipeline: PipelineReader;
+  private readonly batch: MasterBatch;
+  private readonly errors: MasterErrors;
+  private readonly undo: MasterUndo;
+  private readonly unwrapped = new Args();
+  /** Frames of the open transaction. */
+  private readonly queued = new ReplyWriter(QUEUE_BYTES);
+  private attempts = 0;
+  /** Where the next command begins. */
+  private pos = 0;
+  /** The end of the turn, steady ms. Infinite: the link is lost, and no further turn comes. */
+  private endMs = 0;
+  /** The value of the next command, if that has a long payload. */
+  private build: PayloadBuild | null = null;
+  /** The command that runs alone, and where its reply begins. */
+  private running: Command | null = null;
+  private replyAt = 0;
+  /** The database that the master has selected, if this server does not have it; else -1. Its writes must not reach another one. */
+  private missingDb = -1;
+
+  constructor(parts: MasterCommandsParts) {
+    const { commands } = parts.executor;
+    this.parts = parts;
+    // rename-command concerns clients
+    this.pipeline = new PipelineReader(parts.executor, { lookup: (args) => commands.lookupOwn(args) }, BATCH_COMMANDS);
+    this.errors = new MasterErrors(parts.reply);
+    this.undo = new MasterUndo(parts, this.errors);
+    this.batch = new MasterBatch(parts, this.pipeline, this.errors);
+    // the master sends no SELECT where it continues
+    const db = Math.max(parts.log.database, 0);
+    if (this.hasDatabase(db)) parts.session.db = db;
+    else this.missingDb = db;
+    // the master has accepted the command already
+    this.reader.maxBulkBytes = Number.MAX_SAFE_INTEGER;
+  }
+
+  get db(): number {
+    return this.missingDb < 0 ? this.parts.session.db : this.missingDb;
+  }
+
+  get hasFailed(): boolean {
+    return this.errors.hasStopped || (this.running !== null && this.errors.isFatal(this.running, this.replyAt));
+  }
+
+  /** Runs commands from the beginning of `input`, at most until the steady time `endMs`. Returns their length, and sets `stop`. */
+  run(input: Buffer, endMs: number): number {
+    const { executor, session } = this.parts;
+    const { ctx } = executor;
+    const { maxBulkBytes } = ctx;
+    this.pos = 0;
+    this.endMs = endMs;
+    ctx.obeysMaster = true;
+    ctx.session = session;
+    ctx.maxBulkBytes = Number.MAX_SAFE_INTEGER;
+    ctx.reads?.begin(session, false);
+    this.leavePriority();
+    this.errors.areIgnored = this.parts.ignoresErrors();
+    this.stop = this.runInput(input);
+    ctx.obeysMaster = false;
+    ctx.maxBulkBytes = maxBulkBytes;
+    executor.batch.clear();
+    this.errors.report(this.parts.failed);
+    return this.pos;
+  }
+
+  private runInput(input: Buffer): number {
+    const { executor, evictor, session, log, stateBits } = this.parts;
+    while (this.pos < input.length) {
+      const bits = (executor.gateBits = stateBits() & PROCESS_BITS);
+      const isReplica = (bits & STATE.replica) !== 0 && log.link.state === LINK.connected;
+      if (!isReplica || (bits & HOLDING_BITS) !== 0) return STOP.waiting;
+      const next = this.pipeline.read(this.reader, input, this.pos, input.length, session.db);
+      if (next < 0) return next === NEED_MORE ? STOP.input : STOP.malformed;
+      const outcome = this.runPipeline(input);
+      if (this.errors.hasStopped) return STOP.failed;
+      if (outcome === BUSY) return STOP.waiting;
+      evictor.makeRoom();
+      if (outcome !== DONE || session.server.steadyMs() > this.endMs) return STOP.time;
+    }
+    return STOP.input;
+  }
+
+  /** Returns DONE, or BUSY or GATE of the first command that has not run. */
+  private runPipeline(input: Buffer): number {
+    const { reply, executor } = this.parts;
+    const { commands, args, ends, count } = this.pipeline;
+    for (let i = 0; i < count; ) {
+      const mark = reply.mark();
+      const next = this.attempts === 0 && this.missingDb < 0 ? this.batch.run(i, input, this.pos) : i;
+      if (next > i) this.errors.checkReply(commands[next - 1]!, this.batch.lastReplyAt);
+      const outcome = next > i ? DONE : this.runAlone(commands[i], args[i], input, ends[i]);
+      reply.rewind(mark);
+      if (this.errors.hasStopped) return DONE;
+      if (outcome !== DONE) {
+        this.attempts++;
+        executor.latching.keepsPriority = this.wantsPriority;
+        return outcome;
+      }
+      this.attempts = 0;
+      i = Math.max(next, i + 1);
+      this.pos = ends[i - 1];
+    }
+    return DONE;
+  }
+
+  /** The frame is input[pos, end). */
+  private runAlone(named: Command | null, sent: Args, input: Buffer, end: number): number {
+    const { executor, transactions, session, log } = this.parts;
+    const args = unwrapRecord(sent, this.unwrapped) ? this.unwrapped : sent;
+    const command = this.checked(args === sent ? named : executor.commands.lookupOwn(args), args);
+    const { multi } = session;
+    if (multi === null && command?.isScript === true) return this.runScript(command, args, input, end);
+    if (multi !== null && command?.runsTransaction === true) return this.exec(command, args, input, end);
+    if (multi !== null || command?.fullName === 'multi') {
+      this.queued.raw(input, this.pos, end);
+      if (multi === null) return this.call(command!, args);
+      if (command !== null) transactions.queue(session, multi, command, args, command.flagBits);
+      return DONE;
+    }
+    log.owed.set(input, this.pos, end, this);
+    return this.settle(command === null ? DONE : this.call(command, args));
+  }
+
+  /** Null: there is nothing to run. */
+  private checked(command: Command | null, args: Args): Command | null {
+    if (args.count === 0) return null;
+    if (command === null || command.isContainer) {
+      this.errors.add(args.text(0).slice(0, 128), 'ERR unknown command');
+      return null;
+    }
+    const error = command.arityFits(args.count) ? this.checkDatabase(command, args) : arityError(command);
+    if (error === null) return command;
+    this.errors.add(command.fullName, error);
+    return null;
+  }
+
+  /** Follows SELECT, also while a transaction is queued. Returns an error if the command concerns a database that is missing here. */
+  private checkDatabase(command: Command, args: Args): string | null {
+    if (command.fullName === 'select') {
+      const db = parseLong(args.buf, args.starts[1], args.ends[1]);
+      this.missingDb = this.hasDatabase(db) ? -1 : db >= 0 && db < MAX_DATABASE ? db : MAX_DATABASE;
+    } else if (this.missingDb < 0 || !writesDatabase(command)) return null;
+    return this.missingDb < 0 ? null : `${ERR.DB_INDEX}: this server has no database ${this.missingDb}`;
+  }
+
+  private hasDatabase(db: number): boolean {
+    const { slots, databases } = this.parts.session.server;
+    return db >= 0 && db < (slots === null ? databases : 1);
+  }
+
+  /** Masters before Redis 7 can send a script instead of its effects. It runs as a transaction, so that a failure leaves nothing behind. */
+  private runScript(command: Command, args: Args, input: Buffer, end: number): number {
+    const { executor, transactions, session } = this.parts;
+    session.multi = newTransaction();
+    transactions.queue(session, session.multi, command, args, command.flagBits);
+    const outcome = this.exec(executor.commands.lookupOwn(EXEC)!, EXEC, input, end);
+    session.endMulti();
+    return outcome;
+  }
+
+  private exec(command: Command, args: Args, input: Buffer, end: number): number {
+    const { session, log, reply } = this.parts;
+    const { queued } = this;
+    const commands = session.multi!.commands.slice();
+    const before = queued.pos;
+    const mark = reply.pos;
+    queued.raw(input, this.pos, end);
+    log.owed.set(queued.buf, 0, queued.pos, this);
+    const outcome = this.settle(this.call(command, args));
+    queued.rewind(outcome === DONE ? 0 : before);
+    if (outcome !== DONE || this.errors.hasStopped) return outcome;
+    let at = reply.buf.indexOf(LF, mark) + 1;
+    for (let i = 0; at > mark && at < reply.pos; at = replyEnd(reply.buf, at))
+      this.errors.checkReply(commands[i++], at);
+    return DONE;
+  }
+
+  /** A command that took no latch is not in the stream yet. */
+  private settle(outcome: number): number {
+    const { log } = this.parts;
+    if (outcome === DONE) log.putOwed();
+    else log.owed.clear();
+    return outcome;
+  }
+
+  private get wantsPriority(): boolean {
+    return this.attempts > ATTEMPTS_BEFORE_PRIORITY;
+  }
+
+  private call(command: Command, args: Args): number {
+    const { executor, session, reply } = this.parts;
+    const { server } = session;
+    const mark = (this.replyAt = reply.pos);
+    this.running = command;
+    const outcome = this.execute(command, args, this.wantsPriority);
+    this.running = null;
+    if (outcome !== DONE) return outcome;
+    session.lastCommand = command.id;
+    // the pings of an idle master do not end the rest of its replica (src/server/threads/rest.ts)
+    if (command.fullName !== 'ping') executor.ctx.counters[COUNTER.commandsProcessed]++;
+    countCall(server, command, reply, mark, false);
+    if (server.pushes.log.anyMonitor) feedMonitors(server.pushes.log, session, command, args);
+    this.errors.checkReply(command, mark);
+    return DONE;
+  }
+
+  private execute(command: Command, args: Args, priority: boolean): number {
+    const { executor, transactions, session, reply } = this.parts;
+    if (session.multi !== null)
+      return transactions.run(session, command, true, priority, this.errors.areIgnored ? null : this.undo);
+    if (command.fullName === 'replconf') {
+      if (args.count > 1 && args.equalsIgnoreCase(1, 'getack')) this.parts.askedForAck();
+    } else if (command.session !== null) {
+      command.session(session, args, reply);
+    } else {
+      const shard = executor.router.route(command, args, session.db);
+      if (shard >= 0 && hasLongPayload(command, args) && Number.isFinite(this.endMs))
+        return this.runWithBuild(command, args);
+      if (shard >= SEVERAL_SHARDS) return executor.executeWaiting(command, args, reply, session.db, false, priority);
+      reply.error(routeError(shard));
+    }
+    return DONE;
+  }
+
+  /** GATE: the turn is over, and the value is not complete yet. */
+  private runWithBuild(command: Command, args: Args): number {
+    const { executor, session, reply } = this.parts;
+    const build = (this.build ??= beginBuild(executor, command, args.copyOwned()));
+    while (!build.isDone) {
+      if (continueBuild(executor, build, this.wantsPriority) === BUSY) return BUSY;
+      this.attempts = 0;
+      if (session.server.steadyMs() > this.endMs) return GATE;
+    }
+    executor.ctx.build = build;
+    const outcome = executor.executeWaiting(command, args, reply, session.db, false, this.wantsPriority);
+    executor.ctx.build = null;
+    if (outcome === DONE) this.endBuild();
+    return outcome;
+  }
+
+  private endBuild(): void {
+    endBuild(this.parts.executor, this.build, this.parts.session.server.cleanup);
+    this.build = null;
+  }
+
+  /** The connection is lost: the rest of an open transaction will not come. */
+  close(): void {
+    this.parts.session.leave();
+    this.endBuild();
+    this.leavePriority();
+  }
+
+  /** No command waits for latches now. WaitingCommands passes the priority on. */
+  leavePriority(): void {
+    this.parts.executor.latching.keepsPriority = false;
+  }
+}

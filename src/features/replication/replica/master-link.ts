@@ -1,0 +1,290 @@
+/**
+ * The link of a replica to its master, on worker 0: connects, and passes the input to the part whose turn it is.
+ *
+ *   connect ─► handshake ─┬─ +CONTINUE ───────────────────────────────────────► online
+ *      ▲                  └─ +FULLRESYNC ─► header ─► snapshot ─► loading ──────┘  │
+ *      └───────── at once if a working connection was lost, else a second later ◄──┘
+ *
+ * Each full sync costs the master a snapshot, so the wait doubles with each one that fails in a row.
+ *
+ * Invariant: there is no new connection while the acceptor loads a snapshot, because the place to continue from is not known yet.
+ */
+import type { Timer } from '../../../env/host.ts';
+import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
+import { FAILOVER, LINK } from '../../../storage/backlog/replication-memory.ts';
+import type { SyncFailure, SyncSource } from '../sync-messages.ts';
+import { ApplyErrors } from './apply-errors.ts';
+import { MasterClient } from './master-client.ts';
+import { type Handshake, handshake, type SyncStart } from './master-handshake.ts';
+import { LinkError, MasterSocket } from './master-socket.ts';
+import { refuseStaleReads } from './role-switch.ts';
+import { SnapshotReceiver } from './snapshot-receiver.ts';
+import { SnapshotTargets } from './snapshot-targets.ts';
+
+const RETRY_MS = 1000;
+/** In each second. A master that closes every connection must not keep the replica busy. */
+const MOST_QUICK_RETRIES = 50;
+
+type Phase =
+  | { name: 'down' | 'connecting' | 'loading' }
+  | { name: 'handshake'; steps: Handshake }
+  | { name: 'header'; start: SyncStart }
+  | { name: 'snapshot'; receiver: SnapshotReceiver }
+  | { name: 'online'; client: MasterClient };
+
+/** By phase: what INFO and ROLE show. */
+const SHOWN: Readonly<Record<Phase['name'], number>> = {
+  ...{ down: LINK.down, connecting: LINK.connecting, handshake: LINK.handshake },
+  ...{ header: LINK.syncing, snapshot: LINK.syncing, loading: LINK.syncing, online: LINK.connected },
+};
+
+export class MasterLink {
+  private readonly worker: WorkerThread;
+  private readonly targets: SnapshotTargets;
+  private readonly applyErrors: ApplyErrors;
+  /** As the setting replicaof. */
+  private master = '';
+  private socket: MasterSocket | null = null;
+  private phase: Phase = { name: 'down' };
+  private retry: Timer | undefined;
+  private quickRetries = 0;
+  /** The number of full syncs that have begun since this master's data was last complete here. */
+  private fullSyncs = 0;
+  /** The last connection has begun a full sync. */
+  private hasCostSnapshot = false;
+  /** Counted, not measured: while this thread stands still, the master is not silent. */
+  private silentSeconds = 0;
+  private isLoading = false;
+  /** After FAILOVER: the replica has become the master, so a lost connection is like any other. */
+  private isHandedOver = false;
+
+  constructor(worker: WorkerThread) {
+    this.worker = worker;
+    this.targets = new SnapshotTargets(worker);
+    this.applyErrors = new ApplyErrors(worker);
+    worker.host.atExit(() => this.socket?.close());
+  }
+
+  /** The setting replicaof, or one that belongs to it, may have changed. */
+  follow(): void {
+    const { settings, replication } = this.worker;
+    const master = replication.follows ? settings.text('replicaof') : '';
+    this.applyErrors.followSettings();
+    if (master === this.master && replication.link.state !== LINK.none) {
+      const goesOn = this.phase.name === 'online' && this.phase.client.hasStopped && this.applyErrors.areIgnored;
+      if (goesOn) this.fail('the replica asks for the skipped part of the stream again', true);
+      return;
+    }
+    this.master = master;
+    this.fullSyncs = 0;
+    this.isHandedOver = false;
+    this.disconnect();
+    if (master === '') return replication.link.noteDown(0);
+    replication.link.begin();
+    this.connect();
+  }
+
+  private enter(phase: Phase): void {
+    const { settings, access, replication } = this.worker;
+    this.phase = phase;
+    replication.link.moveTo(SHOWN[phase.name]);
+    refuseStaleReads(settings, access, replication);
+  }
+
+  /** After REPLICAOF on any thread the connection is not used any more. `follow` comes soon. */
+  private attempt(work: () => void): void {
+    try {
+      if (this.worker.replication.link.state !== LINK.none) work();
+    } catch (error) {
+      if (!(error instanceof LinkError)) throw error;
+      this.fail(error.message, false);
+    }
+  }
+
+  // ---- connections
+
+  private connect(): void {
+    if (this.isLoading || this.master === '') return;
+    const { control, replication, settings, host } = this.worker;
+    this.attempt(() => {
+      control.log(`Connecting to MASTER ${this.master.replace(' ', ':')}`);
+      this.silentSeconds = 0;
+      this.hasCostSnapshot = false;
+      this.enter({ name: 'connecting' });
+      this.socket = new MasterSocket(this.worker, this.master, {
+        connected: () => {
+          const steps = handshake(settings, replication, (text) => control.log(text));
+          control.log('MASTER <-> REPLICA sync started');
+          this.enter({ name: 'handshake', steps });
+          this.shakeHands(steps, '');
+        },
+        received: () => {
+          this.silentSeconds = 0;
+          replication.link.noteInput(host.clock.monotonicMs());
+          this.continue();
+        },
+        lost: (reason) => this.lost(reason),
+      });
+    });
+  }
+
+  private lost(reason: string): void {
+    const { phase } = this;
+    // these may be the last commands of a master that has died
+    if (phase.name === 'online') this.attempt(() => phase.client.apply(Number.POSITIVE_INFINITY));
+    if (this.phase === phase) this.fail(reason, phase.name === 'online' || phase.name === 'snapshot');
+  }
+
+  private disconnect(): void {
+    const { phase, worker } = this;
+    this.socket?.close();
+    this.socket = null;
+    this.retry?.close();
+    if (phase.name === 'snapshot') phase.receiver.abandon();
+    if (phase.name === 'online') {
+      phase.client.close();
+      worker.replication.link.noteDown(worker.host.clock.monotonicMs());
+    }
+    this.enter({ name: 'down' });
+  }
+
+  private fail(reason: string, retriesAtOnce: boolean): void {
+    const { control, replication } = this.worker;
+    const what = this.phase.name === 'online' ? 'Connection with master lost' : 'Sync with master failed';
+    control.logAt('warning', `${what}: ${reason}`);
+    this.disconnect();
+    if (replication.failover === FAILOVER.handingOver && !this.isHandedOver)
+      control.send({ kind: 'handed-over', problem: reason });
+    else this.reconnect(retriesAtOnce);
+  }
+
+  private reconnect(atOnce: boolean): void {
+    const { host, control } = this.worker;
+    const backoffMs = this.backoffMs();
+    this.retry?.close();
+    if (backoffMs > 0)
+      control.log(`${this.fullSyncs} full syncs have failed. The next attempt is in ${backoffMs / 1000} s`);
+    if (backoffMs === 0 && atOnce && ++this.quickRetries <= MOST_QUICK_RETRIES) this.connect();
+    else this.retry = host.after(Math.max(backoffMs, RETRY_MS), () => this.connect());
+  }
+
+  /** One failure may be chance. An attempt that did not reach the master has cost it nothing, and is repeated as usual. */
+  private backoffMs(): number {
+    if (!this.hasCostSnapshot || this.fullSyncs < 2) return 0;
+    return Math.min(RETRY_MS * 2 ** (this.fullSyncs - 1), this.worker.settings.number('repl-sync-max-backoff') * 1000);
+  }
+
+  // ---- input
+
+  /** Uses the input. Also called when the thread's doorbell rings: what the input has waited for may be over. */
+  continue(): void {
+    if (this.socket !== null) this.attempt(this.useInput);
+  }
+
+  private readonly useInput = (): void => {
+    const socket = this.socket!;
+    while (this.phase.name === 'handshake' || this.phase.name === 'header') {
+      const line = socket.line();
+      if (line === null) return;
+      if (this.phase.name === 'handshake') this.shakeHands(this.phase.steps, line);
+      else this.beginSnapshot(this.phase.start, line);
+    }
+    const { phase } = this;
+    if (phase.name === 'snapshot') {
+      if (phase.receiver.take(socket)) this.enter({ name: 'loading' });
+      this.worker.replication.link.noteSync(phase.receiver.received, phase.receiver.total);
+    }
+    socket.regulate(phase.name === 'online' && phase.client.apply());
+  };
+
+  private shakeHands(steps: Handshake, line: string): void {
+    const step = steps.next(line);
+    if (step.done) this.beginSync(step.value);
+    else for (const command of step.value) this.socket!.send(command);
+  }
+
+  private beginSync(start: SyncStart): void {
+    const { control, replication } = this.worker;
+    if (replication.failover === FAILOVER.handingOver) {
+      this.isHandedOver = true;
+      control.send({ kind: 'handed-over', problem: '' });
+    }
+    if (start.isFull) {
+      control.log(`Full resync from master: ${start.id}:${start.offset}`);
+      replication.link.noteSync(0, 0);
+      this.fullSyncs++;
+      this.hasCostSnapshot = true;
+      return this.enter({ name: 'header', start });
+    }
+    control.log('Successful partial resynchronization with master.');
+    replication.continueAs(start.id);
+    replication.link.isDataDropped = false;
+    this.goOnline();
+  }
+
+  private beginSnapshot({ id, offset }: SyncStart, header: string): void {
+    const { control, settings } = this.worker;
+    const keepsOld = settings.text('repl-diskless-load') === 'swapdb';
+    const load = (source: SyncSource): void => {
+      this.isLoading = true;
+      control.send({ kind: 'begin-sync', master: this.master, source, id, offset, keepsOld });
+    };
+    const receiver = new SnapshotReceiver(header, () => this.targets.open(load));
+    const what = receiver.total === 0 ? 'streamed RDB' : `${receiver.total} bytes`;
+    control.log(`MASTER <-> REPLICA sync: receiving ${what} from master to ${this.isLoading ? 'parser' : 'disk'}`);
+    this.enter({ name: 'snapshot', receiver });
+  }
+
+  /** The acceptor has loaded the snapshot, or has failed to. The connection may have been lost meanwhile. */
+  syncEnded(failure: SyncFailure | null): void {
+    this.isLoading = false;
+    this.silentSeconds = 0;
+    this.targets.needsFile = failure?.cause === 'large';
+    if (failure === null) {
+      this.worker.control.log('MASTER <-> REPLICA sync: Finished with success');
+      this.applyErrors.end('a full sync has succeeded');
+      this.fullSyncs = 0;
+    } else if (failure.cause === 'unsupported' && this.worker.replication.follows) {
+      this.applyErrors.report(`the snapshot of the master cannot be loaded: ${failure.problem}`);
+    }
+    const retriesAtOnce = failure === null || failure.cause === 'cut' || failure.cause === 'large';
+    if (this.socket === null) return this.reconnect(retriesAtOnce);
+    if (failure !== null) return this.fail(failure.problem, retriesAtOnce);
+    this.attempt(() => this.goOnline());
+    this.continue();
+  }
+
+  private goOnline(): void {
+    const client = new MasterClient(this.worker, this.socket!, this.applyErrors, () => this.continue());
+    this.fullSyncs = 0;
+    this.enter({ name: 'online', client });
+    client.acknowledge();
+  }
+
+  // ---- supervision
+
+  /** After CLIENT KILL. It connects again. */
+  closeIfKilled(): void {
+    if (this.phase.name === 'online' && this.phase.client.isKilled) this.fail('CLIENT KILL', true);
+  }
+
+  /** Called every second. */
+  sweep(): void {
+    const { phase, socket } = this;
+    const { settings, access, replication } = this.worker;
+    this.quickRetries = 0;
+    // other threads decide upon the same facts
+    refuseStaleReads(settings, access, replication);
+    if (socket === null) return;
+    // a master disconnects a replica that is silent for repl-timeout
+    if (this.isLoading) socket.socket.write('\n');
+    if (phase.name === 'online') this.attempt(() => phase.client.acknowledge());
+    const waitsForMaster = phase.name !== 'loading' && !socket.socket.isPaused();
+    if (waitsForMaster && ++this.silentSeconds > settings.number('repl-timeout')) this.fail(timeoutText(phase), true);
+  }
+}
+
+function timeoutText({ name }: Phase): string {
+  if (name === 'online') return 'MASTER timeout: no data nor PING received';
+  return SHOWN[name] === LINK.syncing ? 'Timeout receiving bulk data from MASTER' : 'Timeout connecting to the MASTER';
+}

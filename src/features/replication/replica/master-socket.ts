@@ -1,0 +1,121 @@
+/** One connection to the master, and the bytes that it has brought. */
+import net from 'node:net';
+import { COUNTER } from '../../../engine/stats/server-counters.ts';
+import { outgoingAddress } from '../../../server/net/outgoing-address.ts';
+import { tlsLibrary } from '../../../server/net/tls-library.ts';
+import { readClientMaterial } from '../../../server/net/tls-material.ts';
+import { UnparsedInput } from '../../../server/net/unparsed-input.ts';
+import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
+
+/** While the input waits, the system keeps what comes beyond this. */
+const MOST_WAITING_BYTES = 2 ** 20;
+const READ_BYTES = 256 * 1024;
+/** A larger buffer, which a long command has needed, is not kept. */
+const KEPT_BYTES = 4 * MOST_WAITING_BYTES;
+const MOST_LINE_BYTES = 64 * 1024;
+const LF = 10;
+const NO_BYTES = Buffer.alloc(0);
+
+/** Ends the connection, not the server. */
+export class LinkError extends Error {}
+
+export type Words = readonly (string | number)[];
+
+/** None is called after `close`. */
+export interface SocketEvents {
+  connected(): void;
+  received(): void;
+  lost(reason: string): void;
+}
+
+export class MasterSocket {
+  readonly socket: net.Socket;
+  /** Length of the incomplete command at the beginning of the input, as far as it is known. */
+  frameBytes = 0;
+  private readonly input: UnparsedInput;
+  private isClosed = false;
+
+  /** `master`: as the setting replicaof. Throws LinkError. */
+  constructor(worker: WorkerThread, master: string, events: SocketEvents) {
+    const { host, settings, counters } = worker;
+    const buffer = Buffer.allocUnsafeSlow(READ_BYTES);
+    const callback = host.guard((bytes: number) => {
+      if (this.isClosed) return false;
+      counters[COUNTER.netInputBytes] += bytes;
+      counters[COUNTER.replicationInputBytes] += bytes;
+      this.input.append(buffer, 0, bytes, this.frameBytes);
+      events.received();
+      return true;
+    }, false);
+    const socket = (this.socket = dial(worker, master, { buffer, callback }));
+    this.input = new UnparsedInput(worker.inputs);
+    const on = <T>(event: string, run: (value: T) => void): void =>
+      void socket.on(
+        event,
+        host.guard((value: T) => (this.isClosed ? undefined : run(value)), undefined),
+      );
+    socket.setNoDelay(true);
+    on(settings.flag('tls-replication') ? 'secureConnect' : 'connect', events.connected);
+    on('error', (error: Error) => events.lost(error.message));
+    on('close', () => events.lost('the connection was closed'));
+  }
+
+  get bytes(): number {
+    return this.input.bytes;
+  }
+
+  unread(): Buffer {
+    const { buf, start, end } = this.input;
+    return buf === null ? NO_BYTES : buf.subarray(start, end);
+  }
+
+  /** Removes bytes from the beginning of the input. */
+  use(bytes: number): void {
+    const { input } = this;
+    input.start += bytes;
+    if (input.bytes === 0) input.rewind(KEPT_BYTES);
+  }
+
+  /** The next line; null: it has not come yet. Skips the empty lines by which the master shows that it is alive. Throws LinkError. */
+  line(): string | null {
+    for (;;) {
+      const input = this.unread();
+      const end = input.indexOf(LF);
+      if (end < 0 && input.length > MOST_LINE_BYTES) throw new LinkError('a line of the master is too long');
+      if (end < 0) return null;
+      const line = input.toString('latin1', 0, end).trimEnd();
+      this.use(end + 1);
+      if (line !== '') return line;
+    }
+  }
+
+  /** `needsMore`: the input cannot be used before more of it comes. */
+  regulate(needsMore: boolean): void {
+    if (!needsMore && this.bytes > MOST_WAITING_BYTES) this.socket.pause();
+    else if (this.socket.isPaused()) this.socket.resume();
+  }
+
+  /** Texts have one character per byte, as settings do. */
+  send(words: Words): void {
+    const bulks = words.map(String).map((text) => `$${text.length}\r\n${text}\r\n`);
+    this.socket.write(`*${words.length}\r\n${bulks.join('')}`, 'latin1');
+  }
+
+  close(): void {
+    this.isClosed = true;
+    this.socket.destroy();
+    this.input.drop();
+  }
+}
+
+function dial({ settings }: WorkerThread, master: string, onread: net.OnReadOpts): net.Socket {
+  const [host, port] = master.split(' ');
+  const address = { ...outgoingAddress(settings, host, Number(port)), onread };
+  try {
+    if (!settings.flag('tls-replication')) return net.connect(address);
+    // as in Redis, the authority counts, not the name in the certificate
+    return tlsLibrary().connect({ ...address, ...readClientMaterial(settings), checkServerIdentity: () => undefined });
+  } catch (error) {
+    throw new LinkError((error as Error).message);
+  }
+}

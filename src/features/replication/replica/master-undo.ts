@@ -1,0 +1,56 @@
+/**
+ * Makes a transaction of the master run as a whole or not at all. All its commands have succeeded on the master, so after an error here the
+ * replica must not keep the commands before it: that would be a state which the master never had.
+ */
+
+import type { Command } from '../../../engine/api/command.ts';
+import type { Transaction } from '../../../engine/api/transaction.ts';
+import { BatchUndo } from '../../../engine/dispatch/batch-undo.ts';
+import type { TransactionGuard } from '../../../engine/dispatch/transactions.ts';
+import { COUNTER } from '../../../engine/stats/server-counters.ts';
+import type { MasterCommandsParts } from './master-commands.ts';
+import type { MasterErrors } from './master-errors.ts';
+
+const changesLibraries = (command: Command): boolean => command.isWrite && command.spec.group === 'scripting';
+
+export class MasterUndo implements TransactionGuard {
+  private readonly parts: MasterCommandsParts;
+  private readonly errors: MasterErrors;
+  private readonly shards: BatchUndo;
+  private changes = 0;
+  /** The function libraries before the transaction, which are not in the shards. Null if it does not change them. */
+  private libraries: Buffer[] | null = null;
+
+  constructor(parts: MasterCommandsParts, errors: MasterErrors) {
+    this.parts = parts;
+    this.errors = errors;
+    this.shards = new BatchUndo(parts.executor.ctx, parts.transactions.atomicBatch);
+  }
+
+  begin({ commands }: Transaction): void {
+    const { executor, scripting } = this.parts;
+    this.shards.begin();
+    this.changes = executor.ctx.counters[COUNTER.changes];
+    this.libraries = commands.some(changesLibraries) ? scripting.store.libraryPayloads() : null;
+  }
+
+  accepts(command: Command, replyAt: number): boolean {
+    if (!this.errors.isFatal(command, replyAt)) return true;
+    this.errors.checkReply(command, replyAt);
+    return false;
+  }
+
+  keep(): void {
+    this.shards.keep();
+  }
+
+  undo(): void {
+    const { executor, scripting } = this.parts;
+    executor.large.dropReplies();
+    this.shards.undo();
+    executor.ctx.counters[COUNTER.changes] = this.changes;
+    if (this.libraries === null) return;
+    scripting.store.flushLibraries();
+    for (const code of this.libraries) scripting.storeLibrary(code);
+  }
+}

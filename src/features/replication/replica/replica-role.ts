@@ -1,0 +1,35 @@
+/** The acceptor's part in a change of the role. */
+
+import type { Acceptor } from '../../../server/main/acceptor.ts';
+import { underAllLatchesSoon } from '../../../server/threads/all-latches.ts';
+import { switchRole } from './role-switch.ts';
+
+type ReplicaRoleParts = Pick<Acceptor, 'settings' | 'access' | 'stream' | 'supervisor' | 'log'>;
+
+export class ReplicaRole {
+  private readonly parts: ReplicaRoleParts;
+  /** As the setting replicaof: `host port`, or ''. */
+  private master = '';
+  /** Changes run one after the other. */
+  private last: Promise<void> = Promise.resolve();
+
+  constructor(parts: ReplicaRoleParts) {
+    this.parts = parts;
+  }
+
+  /** The setting replicaof, or one that belongs to it, has changed. */
+  follow(): Promise<void> {
+    this.last = this.last.then(() => this.followNow());
+    return this.last;
+  }
+
+  private async followNow(): Promise<void> {
+    const { settings, access, stream, supervisor, log } = this.parts;
+    await underAllLatchesSoon(access, () => switchRole(settings, access, stream));
+    const master = settings.text('replicaof');
+    const hasChanged = master !== this.master;
+    this.master = master;
+    if (hasChanged) log.line('notice', master === '' ? 'MASTER MODE enabled' : `REPLICAOF ${master} enabled`);
+    supervisor.broadcast({ kind: 'follow', hasNewMaster: hasChanged && master !== '' });
+  }
+}

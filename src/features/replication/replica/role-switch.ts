@@ -1,0 +1,36 @@
+/** Makes the server a replica or a master, as the settings say. The connection to the master follows later (ReplicaRole). */
+
+import type { SettingsStore } from '../../../config/settings-store.ts';
+import { newHistoryId } from '../../../storage/backlog/history-id.ts';
+import { LINK } from '../../../storage/backlog/replication-memory.ts';
+import type { StreamLog } from '../../../storage/backlog/stream-log.ts';
+import type { StreamPlace } from '../../../storage/backlog/stream-place.ts';
+import type { ShardAccess } from '../../../storage/shard/shard-access.ts';
+import { NOTIFY, PROCESS, STATE } from '../../../storage/shard/shared-memory.ts';
+import { switchFeed } from '../feed/feed-switch.ts';
+
+/** Called under all latches. */
+export function switchRole(settings: SettingsStore, access: ShardAccess, stream: StreamLog): void {
+  const isReplica = settings.text('replicaof') !== '';
+  const isReadOnly = settings.flag('replica-read-only');
+  access.setState(STATE.replica, isReplica);
+  access.setState(STATE.readOnly, isReplica && isReadOnly);
+  if (isReplica && !isReadOnly) Atomics.or(access.process, PROCESS.notify, NOTIFY.localWrites);
+  else Atomics.and(access.process, PROCESS.notify, ~NOTIFY.localWrites);
+  if (isReplica && !stream.follows) stream.followMaster();
+  else if (!isReplica && stream.follows) stream.promote(newHistoryId());
+  switchFeed(settings, access, stream);
+  refuseStaleReads(settings, access, stream);
+}
+
+/** Called under all latches: the data is that of `place`, and the stream goes on from there. */
+export function adoptHistory(access: ShardAccess, stream: StreamLog, place: StreamPlace): void {
+  stream.adopt(place);
+  Atomics.or(access.process, PROCESS.notify, NOTIFY.stream);
+}
+
+/** replica-serve-stale-data. Called when the setting, the role or the connection to the master has changed. */
+export function refuseStaleReads(settings: SettingsStore, access: ShardAccess, stream: StreamLog): void {
+  const isStale = stream.isStopped || (stream.follows && stream.link.state !== LINK.connected);
+  access.setState(STATE.stale, isStale && !settings.flag('replica-serve-stale-data'));
+}

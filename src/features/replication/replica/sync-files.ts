@@ -1,0 +1,85 @@
+/** The files of a replica after a full synchronization: its journal, and the snapshot that it has received. On the acceptor. */
+import { open, rename } from 'node:fs/promises';
+import { SAVE } from '../../../engine/stats/save-state.ts';
+import { errnoOf, removeQuietly, systemFiles } from '../../../env/files.ts';
+import type { Acceptor } from '../../../server/main/acceptor.ts';
+import { placeOf } from '../../../server/persistence/data-directory.ts';
+import { writeBases } from '../../../server/persistence/data-set-writer.ts';
+import { closeUnwritten, wantedPolicies } from '../../../server/persistence/journal-switch.ts';
+import { underAllLatchesSoon } from '../../../server/threads/all-latches.ts';
+import { STOPPED } from '../../../server/threads/background-tasks.ts';
+import type { ManifestFile } from '../../../storage/files/aof-manifest.ts';
+import { dropUnfinished, finishReplacing, type Place } from '../../../storage/files/data-set.ts';
+import { recoverShards, startOf } from '../../../storage/files/recovery.ts';
+import { JournalControl } from '../../../storage/journal/journal-control.ts';
+import { type JournalStart, JournalWords } from '../../../storage/journal/journal-memory.ts';
+import type { SyncSource } from '../sync-messages.ts';
+
+/**
+ * Writes the hidden databases as a data set that replaces the old one. No latch is held while files are written. Returns where the
+ * journals go on after the swap, or why the old files stay.
+ */
+export async function replaceJournal(
+  acceptor: Acceptor,
+  libraries: string[],
+  isWanted: () => boolean,
+): Promise<JournalStart[] | string> {
+  const { settings, access, memory, snapshots, log } = acceptor;
+  const place = placeOf(settings);
+  while (isWanted() && snapshots.running) await snapshots.stop();
+  if (!isWanted()) return STOPPED;
+  log.line('notice', 'MASTER <-> REPLICA sync: Writing the new data to the journal');
+  const rules = settings.text('durability-rule');
+  try {
+    const written = await writeBases(place, memory.journal.shards, snapshots, () => {}, { libraries });
+    if (typeof written === 'string') return written;
+    if (!isWanted() || rules !== settings.text('durability-rule')) return STOPPED;
+    // from here on, changes concern only the old data
+    await underAllLatchesSoon(access, () => closeUnwritten(memory.journal));
+    new Float64Array(memory.saves)[SAVE.baseBytes] = written.fileBytes;
+    return placeDataSet(acceptor, place, written.bases);
+  } catch (error) {
+    if (error instanceof Error && 'syscall' in error) return error.message;
+    throw error;
+  } finally {
+    dropUnfinished(place);
+  }
+}
+
+function placeDataSet(
+  { settings, memory: { journal } }: Acceptor,
+  place: Place,
+  bases: ManifestFile[],
+): JournalStart[] {
+  const starts = bases.map((_, shard) => new JournalWords(journal, shard).loadHead());
+  const policies = wantedPolicies(settings, journal.shards);
+  try {
+    const dataSet = finishReplacing(place, journal, bases, starts);
+    const shards = recoverShards(place, dataSet, { loadTruncated: false, warn() {} });
+    return shards.map((one) => startOf(one, policies[one.shard]));
+  } catch (error) {
+    if (!(error instanceof Error && 'syscall' in error)) throw error;
+    // the old files are closed: no change is made until JournalRenewal has written new ones
+    const control = new JournalControl(journal);
+    control.reportSyncFailure(0, errnoOf(error));
+    control.ringJournalThread();
+    return [];
+  }
+}
+
+/** As in Redis, the received file becomes `dbfilename`, unless rdb-del-sync-files is set on a server without persistence. */
+export async function keepSyncFile({ settings, log }: Acceptor, source: SyncSource): Promise<void> {
+  const isPersistent = settings.flag('appendonly') || settings.text('save') !== '';
+  if (typeof source !== 'string' || (settings.flag('rdb-del-sync-files') && !isPersistent)) return;
+  try {
+    const file = await open(source, 'r+');
+    await file.datasync().finally(() => file.close());
+    await rename(source, `${settings.path('dir')}/${settings.path('dbfilename')}`);
+  } catch (error) {
+    log.line('warning', `The snapshot of the master cannot be kept: ${(error as Error).message}`);
+  }
+}
+
+export function removeSyncFile(source: SyncSource): void {
+  if (typeof source === 'string') removeQuietly(systemFiles, source);
+}

@@ -1,0 +1,67 @@
+/** A worker's part in a full synchronization: loads the keys of its shards from the master's snapshot into the hidden databases. */
+
+import { BroadcastPipe } from '../../../../native-free-shm/broadcast-pipe.ts';
+import { DamageError, UnknownDataError } from '../../../storage/files/damage.ts';
+import type { SumShare } from '../../../storage/files/rdb-input.ts';
+import {
+  type LoadSteps,
+  loadSteps,
+  NoRoomForFileError,
+  type RdbLoaded,
+  type RdbLoadParts,
+  rdbLoadSteps,
+  WAITS,
+} from '../../../storage/files/rdb-load.ts';
+import { EntryTooLargeError, PipeCutError, RdbPipeReader } from '../../../storage/files/rdb-pipe-reader.ts';
+import type { SyncFailure, SyncLoaded, SyncSource } from '../sync-messages.ts';
+
+const FREED_PER_STEP = 256;
+
+export interface SyncLoadParts extends RdbLoadParts {
+  sumShare: SumShare;
+  /** Number of the worker. */
+  reader: number;
+  /** Frees the memory of dropped keys before the load. */
+  freesFirst: boolean;
+  ringWorker: (worker: number) => void;
+}
+
+/** A snapshot that cannot be loaded is an outcome, not an error: the server goes on. */
+export function* syncLoadSteps(source: SyncSource, given: SyncLoadParts): LoadSteps<SyncLoaded> {
+  const libraries: string[] = [];
+  const parts = { ...given, firstDb: given.spaces[0].databases, library: (code: string) => void libraries.push(code) };
+  if (parts.freesFirst) yield* freeDropped(parts);
+  try {
+    const steps =
+      typeof source === 'string' ? rdbLoadSteps(source, parts) : pipeSteps(new BroadcastPipe(source), parts);
+    return { loaded: yield* steps, libraries };
+  } catch (error) {
+    const isKnown = error instanceof DamageError || error instanceof NoRoomForFileError;
+    if (!isKnown && !(error instanceof Error && 'syscall' in error)) throw error;
+    return { problem: error.message, cause: causeOf(error) };
+  }
+}
+
+function causeOf(error: Error): SyncFailure['cause'] {
+  if (error instanceof PipeCutError) return 'cut';
+  if (error instanceof EntryTooLargeError) return 'large';
+  return error instanceof UnknownDataError || error instanceof NoRoomForFileError ? 'unsupported' : 'other';
+}
+
+function* pipeSteps(pipe: BroadcastPipe, parts: SyncLoadParts): LoadSteps<RdbLoaded> {
+  const reader = new RdbPipeReader(pipe, parts.reader, parts.sumShare, () => parts.ringWorker(0));
+  const loaded = yield* loadSteps(reader, parts);
+  while (!reader.endsHere()) yield WAITS;
+  return loaded;
+}
+
+function* freeDropped({ spaces, latches, owns }: RdbLoadParts): LoadSteps<void> {
+  for (const [shard, latch] of latches.entries()) {
+    for (let more = owns(shard); more; yield) {
+      if (!latch.tryAcquire()) continue;
+      // during a snapshot, freed memory would be copied for it
+      more = !spaces[shard].arena.capturing() && spaces[shard].freeDropped(FREED_PER_STEP);
+      latch.release();
+    }
+  }
+}

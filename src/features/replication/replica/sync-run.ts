@@ -1,0 +1,154 @@
+/**
+ * A full synchronization, as the acceptor of the replica runs it.
+ *
+ *   lock ─► drop the old data, unless it is kept ─► workers load the hidden databases ─► write them as a new data set ─► swap
+ *
+ * Invariant 1: the files hold the old data set until the new one is complete, and the new one before any client sees it. So the journal
+ *              keeps its promises for every change behind the snapshot, also after a promotion.
+ * Invariant 2: when it ends, with or without success, memory and journal hold the same data, and the hidden databases are empty.
+ */
+
+import { statSync } from 'node:fs';
+import { SAVE } from '../../../engine/stats/save-state.ts';
+import type { Timer } from '../../../env/host.ts';
+import { pause } from '../../../env/pauses.ts';
+import type { Acceptor } from '../../../server/main/acceptor.ts';
+import { placeOf } from '../../../server/persistence/data-directory.ts';
+import { lockDataSet, unlockDataSet, WORK } from '../../../server/persistence/data-set-lock.ts';
+import { ELSEWHERE, isClaimed } from '../../../server/persistence/folder-claim.ts';
+import { replayOpenJournals } from '../../../server/persistence/journal-reload.ts';
+import { recountByRules } from '../../../server/persistence/memory-rule-switch.ts';
+import { underAllLatchesSoon } from '../../../server/threads/all-latches.ts';
+import { newHistoryId } from '../../../storage/backlog/history-id.ts';
+import { JournalControl } from '../../../storage/journal/journal-control.ts';
+import { POLICY } from '../../../storage/journal/journal-memory.ts';
+import { LOADING_BITS, STATE } from '../../../storage/shard/shared-memory.ts';
+import type { DataSwap, SyncFailure, SyncOrder } from '../sync-messages.ts';
+import { loadHidden } from './hidden-load.ts';
+import { keepSyncFile, removeSyncFile, replaceJournal } from './sync-files.ts';
+
+const LOCK_POLL_MS = 2;
+/** Commands wait this long for a small snapshot. Then they get LOADING. */
+const BRIEF_LOAD_MS = 1000;
+const NOT_WANTED: SyncFailure = { problem: 'the server does not follow this master any more', cause: 'other' };
+
+export class SyncRun {
+  private readonly acceptor: Acceptor;
+  private readonly order: SyncOrder;
+  private patience: Timer | undefined;
+
+  constructor(acceptor: Acceptor, order: SyncOrder) {
+    this.acceptor = acceptor;
+    // a journal that cannot be written could not bring the old data back
+    const isDiskBroken = new JournalControl(acceptor.memory.journal).state !== 0;
+    this.order = { ...order, keepsOld: order.keepsOld || isDiskBroken };
+  }
+
+  async run(): Promise<void> {
+    const { access, snapshots, supervisor } = this.acceptor;
+    for (let work = 0; (work = lockDataSet(access.process, WORK.reload)) !== 0; await pause(LOCK_POLL_MS))
+      if (work === WORK.rewrite) await snapshots.stop();
+    const failure = (await this.begin()) ?? (await this.replaceData());
+    this.endBriefLoad();
+    removeSyncFile(this.order.source);
+    unlockDataSet(access.process);
+    supervisor.send(0, { kind: 'sync-ended', failure });
+  }
+
+  private readonly isWanted = (): boolean => {
+    const { settings, access, shutdown } = this.acceptor;
+    const isEnding = shutdown.hasBegun || (access.stateBits() & STATE.shuttingDown) !== 0;
+    return settings.text('replicaof') === this.order.master && !isEnding;
+  };
+
+  private get hasJournal(): boolean {
+    return new JournalControl(this.acceptor.memory.journal).policy(0) !== POLICY.none;
+  }
+
+  /** From now on REPLICAOF is refused, or waits. Returns why the load cannot begin, or null. */
+  private async begin(): Promise<SyncFailure | null> {
+    const { settings, access, stream, snapshots, host } = this.acceptor;
+    if (this.hasJournal && !isClaimed(access.process, placeOf(settings))) return { problem: ELSEWHERE, cause: 'other' };
+    const { keepsOld, id } = this.order;
+    const briefBit = this.isSmall ? STATE.briefLoad : 0;
+    let begins = false;
+    await underAllLatchesSoon(access, () => {
+      begins = this.isWanted();
+      // as in Redis, clients read the old data only if it is an earlier state of the same history
+      if (begins) access.setState(briefBit | (keepsOld && id === stream.id ? STATE.asyncLoading : STATE.loading), true);
+    });
+    this.patience = host.after(BRIEF_LOAD_MS, () => this.endBriefLoad());
+    // a snapshot of the old data would keep its memory, and could replace the newer file
+    if (begins) await snapshots.stop();
+    return begins ? null : NOT_WANTED;
+  }
+
+  private get isSmall(): boolean {
+    const { source } = this.order;
+    const bytes = typeof source === 'string' ? statSync(source, { throwIfNoEntry: false })?.size : undefined;
+    return bytes !== undefined && bytes < this.acceptor.settings.number('loading-process-events-interval-bytes');
+  }
+
+  /** Needs no latch: while the load goes on, its other bit refuses the commands that have waited. */
+  private endBriefLoad(): void {
+    const { access } = this.acceptor;
+    this.patience?.close();
+    access.setState(STATE.briefLoad, false);
+    access.ringWorkers();
+  }
+
+  private async replaceData(): Promise<SyncFailure | null> {
+    const { access, log, stream } = this.acceptor;
+    if (!this.order.keepsOld) {
+      log.line('notice', 'MASTER <-> REPLICA sync: Flushing old data');
+      stream.link.isDataDropped = true;
+      await this.swap({ place: { id: newHistoryId(), offset: 0, db: 0 }, libraries: [], journals: [] });
+    }
+    log.line('notice', 'MASTER <-> REPLICA sync: Loading DB in memory');
+    const failure = await this.loadAndSwap();
+    if (failure !== null) await this.undo();
+    else stream.link.isDataDropped = false;
+    await underAllLatchesSoon(access, () => {
+      recountByRules(access);
+      access.setState(LOADING_BITS, false);
+    });
+    return failure;
+  }
+
+  private async loadAndSwap(): Promise<SyncFailure | null> {
+    const { acceptor, isWanted } = this;
+    const { source, id, offset, keepsOld } = this.order;
+    const outcome = await loadHidden(acceptor, source);
+    if ('problem' in outcome) {
+      acceptor.log.line('warning', `Internal error in RDB reading: ${outcome.problem}`);
+      return outcome;
+    }
+    if (keepsOld && !isWanted()) return NOT_WANTED;
+    const { loaded, libraries } = outcome;
+    const journals = this.hasJournal ? await replaceJournal(acceptor, libraries, isWanted) : [];
+    if (typeof journals === 'string') return { problem: `the journal cannot be written: ${journals}`, cause: 'other' };
+    await this.swap({ place: { id, offset, db: loaded.streamDb }, libraries, journals });
+    const saves = new Float64Array(acceptor.memory.saves);
+    saves[SAVE.loadedKeys] = loaded.keys;
+    saves[SAVE.expiredKeys] = loaded.expired;
+    await keepSyncFile(acceptor, source);
+    return null;
+  }
+
+  private async swap(swap: DataSwap): Promise<void> {
+    const { supervisor } = this.acceptor;
+    const done = supervisor.next(0, 'data-swapped');
+    supervisor.send(0, { kind: 'swap-data', ...swap });
+    await done;
+  }
+
+  private async undo(): Promise<void> {
+    const { access, supervisor, settings, memory, log, shutdown } = this.acceptor;
+    await underAllLatchesSoon(access, () => {
+      for (const ks of access.spaces) for (let db = ks.databases; db < ks.rootCount; db++) ks.flush(db);
+    });
+    if (this.order.keepsOld || !this.hasJournal || shutdown.hasBegun) return;
+    log.line('notice', 'MASTER <-> REPLICA sync: Loading the old data from the journal');
+    await replayOpenJournals(settings, memory.journal, { supervisor, access, log });
+  }
+}

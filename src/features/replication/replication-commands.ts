@@ -1,0 +1,54 @@
+/** Commands of replication. */
+
+import type { CommandDocArgument, CommandSpec, FlagName } from '../../engine/api/spec.ts';
+import {
+  block,
+  deprecated,
+  integer,
+  oneOf,
+  option,
+  optionalToken,
+  sessionCommandFamily,
+  text,
+  token,
+} from '../../engine/api/spec-parts.ts';
+import { psync, replconf, sync } from './replica-link.ts';
+import { failover, replicaof, role } from './replication.ts';
+
+const command = sessionCommandFamily('server');
+
+const ADMIN: FlagName[] = ['admin', 'noscript'];
+const BECOMES: FlagName[] = [...ADMIN, 'stale', 'no_async_loading'];
+const ANY_STATE: FlagName[] = ['noscript', 'loading', 'stale', 'fast'];
+const REPORTS: FlagName[] = [...ADMIN, 'loading', 'stale', 'allow_busy'];
+const LINK: FlagName[] = [...ADMIN, 'no_async_loading', 'no_multi'];
+
+const HOST_AND_PORT: CommandDocArgument[] = [text('host'), integer('port')];
+const MASTER = oneOf('args', block('host-port', ...HOST_AND_PORT), block('no-one', token('NO'), token('ONE')));
+
+export const REPLICATION_COMMANDS: CommandSpec[] = [
+  command('replicaof', '5.0.0', 3, BECOMES, 'Makes the server a replica, or a master.', replicaof, {
+    arguments: [MASTER],
+  }),
+  command('slaveof', '1.0.0', 3, BECOMES, 'Makes the server a replica, or a master.', replicaof, {
+    arguments: [MASTER],
+    ...deprecated('5.0.0', '`REPLICAOF`'),
+  }),
+  command('role', '2.8.12', 1, ANY_STATE, 'Tells the part that the server plays in replication.', role, {
+    acl: ['admin', 'dangerous'],
+  }),
+  command('failover', '6.2.0', -1, [...ADMIN, 'stale'], 'Makes a replica the new master.', failover, {
+    arguments: [
+      option('TO', block('target', ...HOST_AND_PORT, optionalToken('FORCE'))),
+      optionalToken('ABORT'),
+      option('TIMEOUT', integer('milliseconds')),
+    ],
+  }),
+  command('psync', '2.8.0', -3, LINK, 'Starts replication; sent by replicas.', psync, {
+    arguments: [text('replicationid'), integer('offset')],
+  }),
+  command('sync', '1.0.0', 1, LINK, 'Starts replication; sent by old replicas.', sync),
+  command('replconf', '3.0.0', -1, REPORTS, 'Tells a master about its replica; for replicas.', replconf, {
+    docFlags: ['syscmd'],
+  }),
+];

@@ -1,0 +1,63 @@
+/** WAIT and WAITAOF. */
+
+import { msArgument } from '../../commands/blocking/blocking.ts';
+import { ERR } from '../../engine/api/errors.ts';
+import { longArgument } from '../../engine/api/integer-arguments.ts';
+import { areSynced, endStamps } from '../../engine/api/journal-stamps.ts';
+import type { Session } from '../../engine/api/session.ts';
+import type { Args } from '../../resp/args.ts';
+import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import { waitForCopies } from '../raft/commands/quorum-wait.ts';
+
+const LOCAL_RANGE = 'ERR value is out of range, value must between 0 and 1';
+const WAIT_ON_REPLICA =
+  'ERR WAIT cannot be used with replica instances. Please also note that since Redis 4.0 if a replica is configured to be writable ' +
+  '(which is not the default) writes to replicas are just local and are not propagated.';
+const WAITAOF_ON_REPLICA =
+  'ERR WAITAOF cannot be used with replica instances. Please also note that writes to replicas are just local and are not propagated.';
+const NO_JOURNAL = 'ERR WAITAOF cannot be used when numlocal is set but appendonly is disabled.';
+
+export function wait(session: Session, args: Args, reply: ReplyWriter): void {
+  if (session.server.replication.follows) return reply.error(WAIT_ON_REPLICA);
+  const replicas = longArgument(args, 1, reply);
+  if (Number.isNaN(replicas)) return;
+  const timeoutMs = msArgument(args, 2, session.nowMs, reply);
+  if (Number.isNaN(timeoutMs)) return;
+  if (session.server.raft !== null) return waitForCopies(session, args, { local: null, replicas, timeoutMs }, reply);
+  const { blocked, replication } = session.server;
+  // all writes of this connection are before it
+  const offset = replication.changedNow();
+  const answer = (to: ReplyWriter): void => to.integer(replication.replicas.countAcked(offset));
+  const isDone = (): boolean => replication.replicas.countAcked(offset) >= replicas;
+  if (isDone() || session.isExecuting) return answer(reply);
+  replication.askFor(offset);
+  blocked.blockUntil(session, args, timeoutMs, answer, { stamps: [], areDurable: isDone }, reply);
+}
+
+export function waitaof(session: Session, args: Args, reply: ReplyWriter): void {
+  const local = longArgument(args, 1, reply, LOCAL_RANGE);
+  if (Number.isNaN(local)) return;
+  if (local < 0 || local > 1) return reply.error(LOCAL_RANGE);
+  const replicas = longArgument(args, 2, reply, ERR.NOT_POSITIVE);
+  if (Number.isNaN(replicas)) return;
+  if (replicas < 0) return reply.error(ERR.NOT_POSITIVE);
+  const timeoutMs = msArgument(args, 3, session.nowMs, reply);
+  if (Number.isNaN(timeoutMs)) return;
+  if (session.server.raft !== null) return waitForCopies(session, args, { local, replicas, timeoutMs }, reply);
+  const { journals, replication } = session.server;
+  if (replication.follows) return reply.error(WAITAOF_ON_REPLICA);
+  if (local === 1 && !journals.some((journal) => journal.enabled)) return reply.error(NO_JOURNAL);
+  // the writes of this connection are before them
+  const stamps = endStamps(journals);
+  const offset = replication.changedNow();
+  const synced = (): number => replication.replicas.countAcked(offset, true);
+  const answer = (to: ReplyWriter): void => {
+    to.array(2);
+    to.integer(stamps.length > 0 && areSynced(journals, stamps) ? 1 : 0);
+    to.integer(synced());
+  };
+  const areDurable = (): boolean => (local === 0 || areSynced(journals, stamps)) && synced() >= replicas;
+  if (areDurable() || session.isExecuting) return answer(reply);
+  if (replicas > 0) replication.askFor(offset);
+  session.server.blocked.blockUntil(session, args, timeoutMs, answer, { stamps, areDurable }, reply);
+}

@@ -1,0 +1,149 @@
+/**
+ * Names of the library whose meaning is known when a chunk is compiled: `string.format`, also through `local format = string.format`. The
+ * tables of the library are read-only, so compiled code refers to the function itself.
+ */
+
+import type { LuaFunction, LuaValue } from '../runtime/lua-values.ts';
+import { LuaTable } from '../runtime/table.ts';
+import type { Expression, FunctionBody, Statement, Variable } from './ast.ts';
+import { countNode } from './chunk-limits.ts';
+import type { StaticType } from './variable-types.ts';
+
+export interface Library {
+  globals: LuaTable;
+  /** What the code outside of all functions sees instead. */
+  mainGlobals?: LuaTable;
+  /** Globals that have another value in each run. */
+  changing: ReadonlySet<string>;
+  /** Functions that always return exactly one value, by path ('string.format'), with its type. */
+  results: ReadonlyMap<string, StaticType>;
+  /** What to call instead of a function whose results are not used. */
+  withoutResults?: ReadonlyMap<LuaFunction, LuaFunction>;
+}
+
+export interface Binding {
+  /** As in 'string.format'. */
+  path: string;
+  value: LuaValue;
+}
+
+const RESULTS: Record<string, readonly string[]> = {
+  number: [
+    ...['abs', 'ceil', 'cos', 'exp', 'floor', 'fmod', 'log', 'max', 'min', 'pow', 'random', 'sin', 'sqrt'].map(
+      (name) => `math.${name}`,
+    ),
+    ...['band', 'bor', 'bxor', 'bnot', 'lshift', 'rshift', 'tobit'].map((name) => `bit.${name}`),
+    'string.len',
+    'table.getn',
+  ],
+  string: [
+    ...['char', 'format', 'lower', 'rep', 'reverse', 'sub', 'upper'].map((name) => `string.${name}`),
+    ...['type', 'table.concat', 'cjson.encode', 'cmsgpack.pack', 'struct.pack', 'bit.tohex'],
+  ],
+  boolean: ['rawequal'],
+  table: ['setmetatable'],
+};
+const UNKNOWN = ['tostring', 'tonumber', 'rawget', 'getmetatable', 'cjson.decode'];
+
+/** For the libraries of Lua and those that Redis adds. */
+export const STANDARD_RESULTS: ReadonlyMap<string, StaticType> = new Map([
+  ...Object.entries(RESULTS).flatMap(([type, paths]) => paths.map((path) => [path, type as StaticType] as const)),
+  ...UNKNOWN.map((path) => [path, null] as const),
+]);
+
+export class Bindings {
+  private readonly library: Library;
+  /** The only value that a local variable ever has, or null. */
+  private readonly constantValue: (variable: Variable) => Expression | null;
+  /** Functions of the chunk that always return exactly one value, as far as is known. */
+  private readonly single = new Set<FunctionBody>();
+  private readonly notSingle = new Set<FunctionBody>();
+  /** What `resolve` has found for a.b.c…, which may be very long. */
+  private readonly members = new Map<Expression, Binding | null>();
+
+  constructor(library: Library, constantValue: (variable: Variable) => Expression | null) {
+    this.library = library;
+    this.constantValue = constantValue;
+  }
+
+  /** Null: the value is not known before the run. */
+  resolve(e: Expression): Binding | null {
+    const { globals, mainGlobals, changing } = this.library;
+    countNode();
+    if (e.type === 'local') {
+      const value = this.constantValue(e.variable);
+      return value === null ? null : this.resolve(value);
+    }
+    if (e.type === 'global') {
+      if (changing.has(e.name)) return null;
+      return this.member({ path: '', value: e.isMain ? (mainGlobals ?? globals) : globals }, e.name);
+    }
+    if (e.type !== 'index' || e.key.type !== 'string') return null;
+    const known = this.members.get(e);
+    if (known !== undefined) return known;
+    const table = this.resolve(e.object);
+    const found = table === null ? null : this.member(table, e.key.value);
+    this.members.set(e, found);
+    return found;
+  }
+
+  private member(parent: Binding, name: string): Binding | null {
+    const table = parent.value;
+    if (!(table instanceof LuaTable) || !table.isReadonly) return null;
+    const value = table.field(name);
+    return value === undefined ? null : { path: parent.path === '' ? name : `${parent.path}.${name}`, value };
+  }
+
+  /** The function that a statement calls, if it is known: it needs no results. */
+  calledByStatement(callee: Expression): LuaFunction | null {
+    const known = this.resolve(callee)?.value;
+    return typeof known === 'function' ? (this.library.withoutResults?.get(known) ?? known) : null;
+  }
+
+  /** The type of the one value that a call returns; null: unknown. Undefined: it may return any number of values. */
+  resultOf(callee: Expression): StaticType | undefined {
+    const own = callee.type === 'local' ? this.constantValue(callee.variable) : null;
+    if (own?.type === 'function') return this.returnsOne(own.body) ? null : undefined;
+    const binding = this.resolve(callee);
+    if (binding === null || typeof binding.value !== 'function') return undefined;
+    return this.library.results.get(binding.path);
+  }
+
+  /** True if a function of the chunk always returns exactly one value. */
+  private returnsOne(body: FunctionBody): boolean {
+    if (this.single.has(body)) return true;
+    if (this.notSingle.has(body)) return false;
+    // so that a recursive call does not contradict it
+    this.single.add(body);
+    const isSingle = body.body.at(-1)?.type === 'return' && body.body.every((one) => this.leavesOne(one));
+    if (isSingle) return true;
+    this.notSingle.add(body);
+    // others may be here only because this one was
+    this.single.clear();
+    return false;
+  }
+
+  /** True if no `return` in a statement has another number of values than one. */
+  private leavesOne(s: Statement): boolean {
+    countNode();
+    const all = (statements: readonly Statement[]): boolean => statements.every((one) => this.leavesOne(one));
+    switch (s.type) {
+      case 'return':
+        return s.values.length === 1 && this.isOne(s.values[0]);
+      case 'if':
+        return s.clauses.every(({ body }) => all(body)) && all(s.otherwise ?? []);
+      case 'do':
+      case 'while':
+      case 'repeat':
+      case 'for':
+      case 'forIn':
+        return all(s.body);
+      default:
+        return true;
+    }
+  }
+
+  private isOne(e: Expression): boolean {
+    return e.type === 'call' ? this.resultOf(e.callee) !== undefined : e.type !== 'method' && e.type !== 'vararg';
+  }
+}

@@ -1,0 +1,81 @@
+/** Functions that only compiled code calls. */
+import { checkTable } from '../runtime/arguments.ts';
+import { joinedText } from '../runtime/limits.ts';
+import { callMetamethod, LuaError, raise } from '../runtime/lua-errors.ts';
+import type { LuaResults, LuaValue } from '../runtime/lua-values.ts';
+import { numberOf, textOfNumber } from '../runtime/number-texts.ts';
+import { callable, lessOrEqual, lessThan } from '../runtime/operators.ts';
+import { LuaTable, TableCursor } from '../runtime/table.ts';
+
+/** a > b, where both have side effects and `a` comes first. */
+export function lessThanSwapped(a: LuaValue, b: LuaValue): boolean {
+  return lessThan(b, a);
+}
+
+export function lessOrEqualSwapped(a: LuaValue, b: LuaValue): boolean {
+  return lessOrEqual(b, a);
+}
+
+export function loopNumber(value: LuaValue, what: string): number {
+  const found = numberOf(value);
+  if (found === undefined) throw new LuaError(`'for' ${what}${what === 'initial' ? ' value' : ''} must be a number`, 1);
+  return found;
+}
+
+/** Calls what `for … in` got as its function. */
+export function callFromLoop(f: LuaValue, state: LuaValue, control: LuaValue): LuaResults {
+  return callMetamethod(callable(f), state, control);
+}
+
+/** The table `arg` of functions with `...`. */
+export function argTable(values: readonly LuaValue[]): LuaTable {
+  return new LuaTable([...values]).with('n', values.length);
+}
+
+/** In `mixedTable`: the next position instead of a key. */
+export const POSITION = Symbol('position');
+
+/** A table from fields and positions: [key, value, key, value …], then values at the next positions. */
+export function mixedTable(pairs: readonly (LuaValue | typeof POSITION)[], more: readonly LuaValue[]): LuaTable {
+  const table = new LuaTable();
+  const positions: LuaValue[] = [];
+  for (let i = 0; i < pairs.length; i += 2) {
+    const key = pairs[i];
+    const value = pairs[i + 1] as LuaValue;
+    if (key === POSITION) positions.push(value);
+    else table.set(key as LuaValue, value);
+  }
+  // positions are stored last, over fields of the same number
+  for (const [i, value] of [...positions, ...more].entries()) table.set(i + 1, value);
+  return table;
+}
+
+export function pairsCursor(...args: readonly LuaValue[]): TableCursor {
+  return new TableCursor(checkTable(args[0], 1, 'pairs', args.length), undefined);
+}
+
+/** Visits the values from 1 to the first nil. */
+export class SequenceCursor {
+  key = 0;
+  value: LuaValue = undefined;
+  private readonly table: LuaTable;
+
+  constructor(table: LuaTable) {
+    this.table = table;
+  }
+
+  advance(): boolean {
+    this.value = this.table.get(++this.key);
+    return this.value !== undefined;
+  }
+}
+
+export function ipairsCursor(...args: readonly LuaValue[]): SequenceCursor {
+  return new SequenceCursor(checkTable(args[0], 1, 'ipairs', args.length));
+}
+
+/** `error(value)` in compiled code, which knows its place: 'chunk:line: '. `receiver`: see `raise`. */
+export function errorAt(place: string, value: LuaValue, receiver?: unknown): LuaResults {
+  const text = typeof value === 'number' ? textOfNumber(value) : value;
+  return raise(receiver, new LuaError(typeof text === 'string' ? joinedText(place + text) : text));
+}

@@ -1,0 +1,125 @@
+/**
+ * Writes JavaScript for calls and lists of values. The code of a call has all results: one value as it is, several or none as an array.
+ */
+import type { Call, Expression } from './ast.ts';
+import { atLine, type CodeContext, literal, withoutLine } from './code-context.ts';
+import { expression } from './generate-expressions.ts';
+
+/** No constant is worth to read code of this length again. */
+const LONG_CODE = 1000;
+
+/** True if an expression may have any number of values at the end of a list. */
+export function isMultiple(ctx: CodeContext, e: Expression): boolean {
+  if (e.type === 'call') return ctx.bindings.resultOf(e.callee) === undefined;
+  return e.type === 'vararg' || e.type === 'method';
+}
+
+/** Elements of an array or arguments: the last expression brings all its values. */
+export function valueList(ctx: CodeContext, values: readonly Expression[]): string {
+  return values
+    .map((value, i) => {
+      if (i < values.length - 1 || !isMultiple(ctx, value)) return expression(ctx, value);
+      return value.type === 'vararg' ? '...counted(va)' : `...counted(all(${results(ctx, value as Call)}))`;
+    })
+    .join();
+}
+
+/** All values of an expression, as an array or as one bare value. */
+export function resultsOf(ctx: CodeContext, e: Expression, isLast = false): string {
+  if (e.type === 'vararg') return 'va';
+  return e.type === 'call' || e.type === 'method' ? results(ctx, e, isLast) : expression(ctx, e);
+}
+
+/** All results of a call. `isLast`: the function returns them, so that Lua forgets it before the call. */
+export function results(ctx: CodeContext, e: Call, isLast = false): string {
+  if (isPlainError(ctx, e)) return errorCall(ctx, e, 'undefined');
+  if (ctx.hasCoroutines) return inCoroutine(ctx, e, isLast);
+  const last = e.args.at(-1);
+  if (last !== undefined && last.type !== 'vararg' && isMultiple(ctx, last))
+    return withLastCall(ctx, e, last as Call, isLast);
+  const [target, self] = targetOf(ctx, e);
+  return `${target}(${note(ctx, e, isLast)}${[self, valueList(ctx, e.args)].filter(Boolean).join()})`;
+}
+
+/** `error(value)`. */
+function isPlainError(ctx: CodeContext, e: Call): boolean {
+  if (e.type !== 'call' || e.args.length !== 1) return false;
+  return ctx.resolve(e.callee)?.path === 'error' && !isMultiple(ctx, e.args[0]);
+}
+
+function errorCall(ctx: CodeContext, e: Call, receiver: string): string {
+  return `${atLine(e.line)}errorAt(${literal(`${ctx.name}:${e.line}: `)},${expression(ctx, e.args[0])},${receiver})`;
+}
+
+/** A call as a statement. */
+export function statementCall(ctx: CodeContext, e: Call): string {
+  // it returns only to pcall, which restores the depth
+  if (!ctx.hasCoroutines && isPlainError(ctx, e)) return `return(${errorCall(ctx, e, 'this')})`;
+  const known = e.type === 'call' ? ctx.bindings.calledByStatement(e.callee) : null;
+  const last = e.args.at(-1);
+  const isPlain = !ctx.hasCoroutines && (last === undefined || last.type === 'vararg' || !isMultiple(ctx, last));
+  if (known === null || !isPlain || ctx.resolve((e as { callee: Expression }).callee)!.path === 'error')
+    return results(ctx, e);
+  return `${atLine(e.line)}${ctx.constant(known)}(${note(ctx, e, false)}${valueList(ctx, e.args)})`;
+}
+
+/** A comment about the call, for errors (src/lua/runtime/code-files.ts): > if it is the last one of its function, : for methods, the function's name. */
+function note(ctx: CodeContext, e: Call, isLast: boolean): string {
+  const last = isLast ? '>' : '';
+  if (e.type === 'method') return `/*${last}:${e.name}*/`;
+  const isOwn = ctx.types.typeOf(e.callee) === 'function';
+  const text = last + (isOwn ? '' : (/'(\w+)'$/.exec(ctx.describe(e.callee))?.[1] ?? ''));
+  return text === '' ? '' : `/*${text}*/`;
+}
+
+/** The code of the function to call, with its line, and that of the first argument that the source does not show. */
+function targetOf(ctx: CodeContext, e: Call): [target: string, self: string] {
+  const line = atLine(e.line);
+  if (e.type === 'method') {
+    ctx.current.mayRecurse = true;
+    const object = expression(ctx, e.object);
+    return [`(t=${object},${line}method(t,${literal(e.name)},${literal(ctx.describe(e.object))}))${line}`, 't'];
+  }
+  const { callee } = e;
+  const known = ctx.resolve(callee)?.value;
+  if (typeof known === 'function') return [line + ctx.constant(known), ''];
+  ctx.current.mayRecurse = true;
+  const code = expression(ctx, callee);
+  if (ctx.types.typeOf(callee) === 'function') return [line + code, ''];
+  const names = literal(ctx.describe(callee));
+  if (callee.type === 'local')
+    return [`(typeof ${code}==='function'?${code}:${line}callable(${code},${names}))${line}`, ''];
+  return [`(typeof(t=${code})==='function'?t:${line}callable(t,${names}))${line}`, ''];
+}
+
+/** f(a, g()): without an array if g returns one value, as it mostly does. What is evaluated before g waits in temporaries. */
+function withLastCall(ctx: CodeContext, e: Call, last: Call, isLast: boolean): string {
+  const names = ctx.take(e.args.length + 2);
+  const result = names.pop()!;
+  const assignments: string[] = [];
+  const keep = (code: string): string => {
+    if (isConstant(code)) return code;
+    const name = names.pop()!;
+    assignments.push(`${name}=${code}`);
+    return name;
+  };
+  const [target, self] = targetOf(ctx, e);
+  const callee = keep(target);
+  const args = [...(self === '' ? [] : [self]), ...e.args.slice(0, -1).map((arg) => expression(ctx, arg))].map(keep);
+  assignments.push(`${result}=${results(ctx, last)}`);
+  ctx.release(e.args.length + 2);
+  const call = (end: string): string => `${atLine(e.line)}${callee}(${note(ctx, e, isLast)}${[...args, end].join()})`;
+  return `(${assignments.join()},Array.isArray(${result})?${call(`...counted(${result})`)}:${call(result)})`;
+}
+
+/** A literal, or a value of the library. */
+function isConstant(code: string): boolean {
+  return code.length < LONG_CODE && /^(?:[\d.]+|"[^"\\]*"|true|false|undefined|L\d+)$/.test(withoutLine(code));
+}
+
+/** Calls in functions that are generators: `begin` returns the results, or a generator that goes on with them after a yield. */
+function inCoroutine(ctx: CodeContext, e: Call, isLast: boolean): string {
+  const [target, self] = targetOf(ctx, e);
+  const args = [self, valueList(ctx, e.args)].filter(Boolean);
+  return `(isGenerator(t=${atLine(e.line)}begin(${note(ctx, e, isLast)}${[target, ...args].join()}))?yield*t:t)`;
+}

@@ -1,0 +1,83 @@
+/**
+ * Collects the bytes of a long string: in a buffer of fixed size, and what does not fit there as a string.
+ *
+ * There is one writer for all libraries: what they write cannot call Lua code, so no other text begins before one is finished.
+ */
+import { constants } from 'node:buffer';
+import { allocate, joinedText, spend } from '../runtime/limits.ts';
+import { LuaError } from '../runtime/lua-errors.ts';
+
+export const BUFFER_BYTES = 64 * 1024;
+/** The buffer copies longer texts faster than a loop does. */
+const SHORT = 32;
+
+export const written = {
+  bytes: Buffer.alloc(BUFFER_BYTES),
+  /** The number of bytes written so far. */
+  used: 0,
+  /** What was written before. */
+  text: '',
+};
+
+export function startText(): void {
+  written.used = 0;
+  written.text = '';
+}
+
+/** After an error: what was written may be long. */
+export function forgetText(): void {
+  written.text = '';
+}
+
+export function finishText(): string {
+  const { used, text } = written;
+  if (text !== '') {
+    emptyBuffer();
+    const whole = written.text;
+    written.text = '';
+    return joinedText(whole);
+  }
+  spend(used);
+  allocate(used);
+  return written.bytes.toString('latin1', 0, used);
+}
+
+function emptyBuffer(): void {
+  const { used } = written;
+  if (used === 0) return;
+  written.used = 0;
+  addText(written.bytes.toString('latin1', 0, used));
+}
+
+function addText(text: string): void {
+  if (written.text.length + text.length > constants.MAX_STRING_LENGTH) throw new LuaError('not enough memory', 0);
+  spend(text.length);
+  allocate(text.length);
+  written.text += text;
+}
+
+/** Makes room for more bytes. Returns the position of the first one. */
+export function reserve(bytes: number): number {
+  if (written.used + bytes > BUFFER_BYTES) emptyBuffer();
+  return written.used;
+}
+
+export function writeByte(byte: number): void {
+  const start = reserve(1);
+  written.bytes[start] = byte;
+  written.used = start + 1;
+}
+
+export function writeText(text: string): void {
+  const { length } = text;
+  if (length > BUFFER_BYTES) {
+    emptyBuffer();
+    addText(text);
+    return;
+  }
+  const start = reserve(length);
+  const { bytes } = written;
+  if (length > SHORT) bytes.write(text, start, 'latin1');
+  else for (let i = 0; i < length; i++) bytes[start + i] = text.charCodeAt(i);
+  written.used = start + length;
+}

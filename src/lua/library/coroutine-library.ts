@@ -1,0 +1,53 @@
+/** The library `coroutine`. */
+import { badArgument } from '../runtime/arguments.ts';
+import { Coroutine, canYield, yieldFunction } from '../runtime/coroutine.ts';
+import { counted, joinedText, run } from '../runtime/limits.ts';
+import { LuaError, where } from '../runtime/lua-errors.ts';
+import type { LuaFunction, LuaResults, LuaValue } from '../runtime/lua-values.ts';
+import { errorOf } from '../runtime/protected-call.ts';
+import { LuaTable } from '../runtime/table.ts';
+
+function checkCoroutine(value: LuaValue, name: string): Coroutine {
+  return value instanceof Coroutine ? value : badArgument(1, name, 'coroutine expected');
+}
+
+function checkBody(value: LuaValue, name: string): LuaFunction {
+  return canYield(value) ? value : badArgument(1, name, 'Lua function expected');
+}
+
+/** As pcall: true and what it yields or returns, or false and the error. */
+function resume(...args: LuaValue[]): LuaResults {
+  const [coroutine, ...values] = args;
+  const found = checkCoroutine(coroutine, 'resume');
+  const { guards } = run;
+  run.guards = guards + 1;
+  try {
+    return [true, ...counted(found.resume(values))];
+  } catch (thrown) {
+    return [false, errorOf(thrown).value];
+  } finally {
+    run.guards = guards;
+  }
+}
+
+function wrap(...args: LuaValue[]): LuaFunction {
+  const coroutine = new Coroutine(checkBody(args[0], 'wrap'));
+  return (...values) => {
+    try {
+      return coroutine.resume(values);
+    } catch (thrown) {
+      const { value } = errorOf(thrown);
+      // the error gets the place of this call as well
+      throw new LuaError(typeof value === 'string' ? joinedText(where(1) + value) : value);
+    }
+  };
+}
+
+export const coroutineLibrary = LuaTable.of({
+  create: (...args: LuaValue[]) => new Coroutine(checkBody(args[0], 'create')),
+  resume,
+  running: () => Coroutine.current ?? undefined,
+  status: (...args: LuaValue[]) => checkCoroutine(args[0], 'status').status,
+  wrap,
+  yield: yieldFunction,
+});

@@ -1,0 +1,64 @@
+/** The functions load and loadstring, which compile code that a script has made. */
+
+import type { Library } from '../compiler/bindings.ts';
+import { compile } from '../compiler/compile.ts';
+import { LuaSyntaxError } from '../compiler/lexer.ts';
+import { checkFunction, checkText } from '../runtime/arguments.ts';
+import { allocate, joinedText, spend } from '../runtime/limits.ts';
+import { callFromLibrary, LuaError } from '../runtime/lua-errors.ts';
+import { first, type LuaFunction, type LuaResults, type LuaValue } from '../runtime/lua-values.ts';
+
+/** Lua cuts names of chunks to this length, with a final zero. */
+const NAME_BYTES = 60;
+/** What stands around the text of a chunk that has no name: [string "…"], with room for dots. */
+const FRAME_BYTES = 17;
+const DOTS_BYTES = 8;
+/** To compile a chunk takes 100 µs or more. */
+const CHUNK_STEPS = 20_000;
+
+/** How errors name a chunk: '=name' and '@file' as they say, others as [string "first line..."]. */
+export function chunkName(given: string): string {
+  // a string of C
+  const name = given.split('\0', 1)[0];
+  if (name.startsWith('=')) return name.slice(1, NAME_BYTES);
+  if (name.startsWith('@')) {
+    const most = NAME_BYTES - DOTS_BYTES;
+    return name.length - 1 > most ? `...${name.slice(-most)}` : name.slice(1);
+  }
+  const line = /^[^\r\n\0]*/.exec(name)![0];
+  const shown = line.slice(0, NAME_BYTES - FRAME_BYTES);
+  return `[string "${shown}${shown.length < name.length ? '...' : ''}"]`;
+}
+
+/** `library`: what the loaded code sees. */
+export function loadFunctions(library: Library): Record<'load' | 'loadstring', LuaFunction> {
+  const load = (source: string, name: string): LuaResults => {
+    spend(CHUNK_STEPS);
+    try {
+      return compile(source, chunkName(name), library);
+    } catch (error) {
+      if (error instanceof LuaSyntaxError) return [undefined, error.message];
+      // as in Lua, a lack of memory is a result here
+      if (error instanceof LuaError) return [undefined, error.value];
+      throw error;
+    }
+  };
+  return {
+    loadstring(...args: LuaValue[]): LuaResults {
+      const source = checkText(args[0], 1, 'loadstring', args.length);
+      return load(source, args[1] === undefined ? source : checkText(args[1], 2, 'loadstring', args.length));
+    },
+    load(...args: LuaValue[]): LuaResults {
+      const read = checkFunction(args[0], 1, 'load', args.length);
+      const name = args[1] === undefined ? '=(load)' : checkText(args[1], 2, 'load', args.length);
+      let source = '';
+      for (;;) {
+        const part = first(callFromLibrary(read));
+        if (part === undefined || part === '') return load(joinedText(source), name);
+        if (typeof part !== 'string') return [undefined, 'reader function must return a string'];
+        allocate(part.length);
+        source += part;
+      }
+    },
+  };
+}

@@ -1,0 +1,59 @@
+/**
+ * The random numbers of Redis's scripts: the generator drand48, whose state has 48 bits. It goes on from script to script, and begins
+ * with the same numbers in each process.
+ */
+import { badArgument, checkInt } from '../runtime/arguments.ts';
+import { LuaError } from '../runtime/lua-errors.ts';
+import { type LuaResults, type LuaValue, NO_RESULTS } from '../runtime/lua-values.ts';
+
+const MOST_INT = 2 ** 31 - 1;
+/** state = state · MULTIPLIER + INCREMENT, computed in halves of 24 bits. */
+const HALF = 2 ** 24;
+const MULTIPLIER_HIGH = 0x5de;
+const MULTIPLIER_LOW = 0xece66d;
+const INCREMENT = 0xb;
+
+const state = { high: 0x1234ab, low: 0xcd330e };
+
+/** `seed`: 32 bits. */
+export function seedRandom(seed: number): void {
+  state.high = (seed >>> 8) & 0xffffff;
+  state.low = (seed & 0xff) * 0x10000 + 0x330e;
+}
+
+/** From 0 to below 1. */
+function fraction(): number {
+  const low = state.low * MULTIPLIER_LOW + INCREMENT;
+  const high = Math.floor(low / HALF) + state.high * MULTIPLIER_LOW + state.low * MULTIPLIER_HIGH;
+  state.low = low % HALF;
+  state.high = high % HALF;
+  return ((state.high * 0x80 + (state.low >>> 17)) % MOST_INT) / MOST_INT;
+}
+
+export function random(low: LuaValue, high: LuaValue): number {
+  // the generator goes on, also if the arguments are wrong
+  const r = fraction();
+  switch (arguments.length) {
+    case 0:
+      return r;
+    case 1: {
+      const most = checkInt(low, 1, 'random', 1);
+      if (most < 1) badArgument(1, 'random', 'interval is empty');
+      return Math.floor(r * most) + 1;
+    }
+    case 2: {
+      const least = checkInt(low, 1, 'random', 2);
+      const most = checkInt(high, 2, 'random', 2);
+      if (least > most) badArgument(2, 'random', 'interval is empty');
+      // an int of C, which overflows
+      return Math.floor(r * ((most - least + 1) | 0)) + least;
+    }
+    default:
+      throw new LuaError('wrong number of arguments', 1);
+  }
+}
+
+export function randomseed(seed: LuaValue): LuaResults {
+  seedRandom(checkInt(seed, 1, 'randomseed', arguments.length));
+  return NO_RESULTS;
+}

@@ -1,0 +1,103 @@
+/** printf's conversions of numbers, with flags, width and precision. */
+import { exponentialDigits, exponentOfC, fixedDigits, generalDigits } from '../runtime/number-digits.ts';
+import { textOfNotFinite } from '../runtime/number-texts.ts';
+
+/** One item of a format: %-+ #0width.precision and a letter. */
+export interface Conversion {
+  /** One of c d i o u x X e E f g G q s; others are not valid. */
+  letter: string;
+  isLeft: boolean;
+  hasPlus: boolean;
+  hasSpace: boolean;
+  isAlternate: boolean;
+  hasZeros: boolean;
+  width: number;
+  /** -1: not given. */
+  precision: number;
+}
+
+const LEAST_INTEGER = -(2 ** 63);
+const DEFAULT_PRECISION = 6;
+
+export function padded(conversion: Conversion, text: string): string {
+  return conversion.isLeft ? text.padEnd(conversion.width) : text.padStart(conversion.width);
+}
+
+/** Sign or prefix, then zeros if the width asks for them. */
+function withPrefix(conversion: Conversion, prefix: string, digits: string, mayHaveZeros: boolean): string {
+  if (mayHaveZeros && conversion.hasZeros && !conversion.isLeft) {
+    return prefix + digits.padStart(conversion.width - prefix.length, '0');
+  }
+  return padded(conversion, prefix + digits);
+}
+
+function signOf(conversion: Conversion, isNegative: boolean): string {
+  if (isNegative) return '-';
+  return conversion.hasPlus ? '+' : conversion.hasSpace ? ' ' : '';
+}
+
+/** %d %i: what does not fit into 64 bits becomes -2^63. */
+export function formatSigned(conversion: Conversion, n: number): string {
+  const whole = n >= LEAST_INTEGER && n < -LEAST_INTEGER ? Math.trunc(n) : LEAST_INTEGER;
+  return formatInteger(conversion, signOf(conversion, whole < 0), wholeDigits(Math.abs(whole)));
+}
+
+function wholeDigits(n: number): string {
+  return Number.isSafeInteger(n) ? `${n}` : `${BigInt(n)}`;
+}
+
+/** `prefix` is a sign or 0x. */
+function formatInteger(conversion: Conversion, prefix: string, digits: string): string {
+  const { precision } = conversion;
+  // an explicit precision of 0 shows no zero
+  const shown = precision >= 0 ? (digits === '0' ? '' : digits).padStart(precision, '0') : digits;
+  return withPrefix(conversion, prefix, shown, precision < 0);
+}
+
+/** %o %u %x %X */
+export function formatUnsigned(conversion: Conversion, n: number): string {
+  const { letter, isAlternate } = conversion;
+  const value = unsignedOf(n);
+  let digits = value.toString(letter === 'u' ? 10 : letter === 'o' ? 8 : 16);
+  if (letter === 'o' && isAlternate && (value !== 0n || conversion.precision === 0)) {
+    const octal = value === 0n ? '' : digits;
+    return withPrefix(
+      conversion,
+      '',
+      `0${octal}`.padStart(Math.max(conversion.precision, 0), '0'),
+      conversion.precision < 0,
+    );
+  }
+  const prefix = isAlternate && value !== 0n && letter !== 'u' ? `0${letter}` : '';
+  if (letter === 'X') digits = digits.toUpperCase();
+  return formatInteger(conversion, prefix, digits);
+}
+
+/** C's cast from double to 64 bits without sign, as x86-64 does it. */
+function unsignedOf(n: number): bigint {
+  if (n >= 2 ** 64) return 0n;
+  if (n > LEAST_INTEGER) return BigInt.asUintN(64, BigInt(Math.trunc(n)));
+  return 2n ** 63n;
+}
+
+/** %e %E %f %g %G */
+export function formatFloat(conversion: Conversion, n: number): string {
+  const size = Math.abs(n);
+  const hasDigits = size < Number.POSITIVE_INFINITY;
+  let digits = hasDigits ? digitsOf(conversion, size) : textOfNotFinite(size);
+  const isNegative = n < 0 || Object.is(n, -0) || digits.startsWith('-');
+  if (digits.startsWith('-')) digits = digits.slice(1);
+  if (conversion.letter < 'a') digits = digits.toUpperCase();
+  return withPrefix(conversion, signOf(conversion, isNegative), digits, hasDigits);
+}
+
+function digitsOf(conversion: Conversion, size: number): string {
+  const { letter, isAlternate } = conversion;
+  const precision = conversion.precision < 0 ? DEFAULT_PRECISION : conversion.precision;
+  if (letter === 'g' || letter === 'G') return generalDigits(size, precision, isAlternate);
+  const point = isAlternate && precision === 0 ? '.' : '';
+  if (letter === 'f') return fixedDigits(size, precision) + point;
+  const text = exponentialDigits(size, precision);
+  const mark = text.indexOf('e');
+  return text.slice(0, mark) + point + exponentOfC(Number(text.slice(mark + 1)));
+}

@@ -1,0 +1,208 @@
+/**
+ * Patterns of Lua's string library, as a chain of nodes that the matcher (string-patterns.ts) follows.
+ *
+ * Lua reads a pattern while it matches, and so finds a mistake only if it comes that far. Here the mistake is a node that throws.
+ * On every way to an item all items before it have been passed, so it is known here which captures are open there.
+ */
+
+import { allocate, spend } from '../runtime/limits.ts';
+import { ANY, type ByteSet, bracketSet, escaped, single } from './character-classes.ts';
+import { ParsedTexts } from './parsed-texts.ts';
+import { MOST_CAPTURES, POSITION, TEXT, UNFINISHED } from './string-captures.ts';
+import {
+  BALANCED,
+  BYTE,
+  CLOSE,
+  END,
+  FEW,
+  FRONTIER,
+  MANY,
+  MAYBE,
+  MISTAKE,
+  NEVER,
+  ONE,
+  OPEN,
+  type Pattern,
+  PatternNode,
+  SAME,
+  SUBJECT_END,
+} from './string-pattern-nodes.ts';
+
+const NODE_BYTES = 150;
+const NODE_STEPS = 100;
+
+const patterns = new ParsedTexts((text) => new PatternParser(text).parse());
+
+export function patternOf(text: string): Pattern {
+  return patterns.get(text);
+}
+
+class PatternParser {
+  private readonly text: string;
+  private at = 0;
+  private readonly captures: number[] = [];
+
+  constructor(text: string) {
+    // C's string ends there
+    const end = text.indexOf('\0');
+    this.text = end < 0 ? text : text.slice(0, end);
+  }
+
+  parse(): Pattern {
+    const isAnchored = this.text.startsWith('^');
+    if (isAnchored) this.at++;
+    const first = this.item();
+    for (let node = first; node.kind !== END && node.kind !== MISTAKE; node = node.next) {
+      node.next = this.item();
+      spend(NODE_STEPS);
+      allocate(NODE_BYTES);
+    }
+    markFinal(first);
+    return { first, isAnchored, firstSet: firstSetOf(first), captures: this.captures };
+  }
+
+  private item(): PatternNode {
+    const { text, at } = this;
+    if (at >= text.length) return new PatternNode(END);
+    switch (text[at]) {
+      case '(':
+        return this.open();
+      case ')':
+        return this.close();
+      case '$':
+        if (at + 1 < text.length) break;
+        this.at++;
+        return new PatternNode(SUBJECT_END);
+      case '%': {
+        const next = text[at + 1] ?? '';
+        if (next === 'b') return this.balanced();
+        if (next === 'f') return this.frontier();
+        if (next >= '0' && next <= '9') return this.same(Number(next) - 1);
+      }
+    }
+    return this.bytes();
+  }
+
+  private open(): PatternNode {
+    const isPosition = this.text[this.at + 1] === ')';
+    this.at += isPosition ? 2 : 1;
+    if (this.captures.length >= MOST_CAPTURES) return mistake('too many captures');
+    const node = new PatternNode(OPEN);
+    node.capture = this.captures.push(isPosition ? POSITION : UNFINISHED) - 1;
+    return node;
+  }
+
+  private close(): PatternNode {
+    this.at++;
+    const capture = this.captures.lastIndexOf(UNFINISHED);
+    if (capture < 0) return mistake('invalid pattern capture');
+    this.captures[capture] = TEXT;
+    const node = new PatternNode(CLOSE);
+    node.capture = capture;
+    return node;
+  }
+
+  private same(capture: number): PatternNode {
+    this.at += 2;
+    const kind = this.captures[capture];
+    if (kind === undefined || kind === UNFINISHED) return mistake('invalid capture index');
+    const node = new PatternNode(kind === POSITION ? NEVER : SAME);
+    node.capture = capture;
+    return node;
+  }
+
+  private balanced(): PatternNode {
+    const { text, at } = this;
+    if (at + 3 >= text.length) return mistake('unbalanced pattern');
+    const node = new PatternNode(BALANCED);
+    node.byte = text.charCodeAt(at + 2);
+    node.lastByte = text.charCodeAt(at + 3);
+    this.at += 4;
+    return node;
+  }
+
+  private frontier(): PatternNode {
+    this.at += 2;
+    if (this.text[this.at] !== '[') return mistake("missing '[' after '%f' in pattern");
+    const set = this.set();
+    return typeof set === 'string' ? mistake(set) : new PatternNode(FRONTIER, set);
+  }
+
+  /** One character or set, and how often. */
+  private bytes(): PatternNode {
+    const set = this.set();
+    if (typeof set === 'string') return mistake(set);
+    const count = this.text[this.at] ?? '';
+    if (count !== '' && '*+-?'.includes(count)) {
+      this.at++;
+      const node = new PatternNode(count === '?' ? MAYBE : count === '-' ? FEW : MANY, set);
+      node.least = count === '+' ? 1 : 0;
+      return node;
+    }
+    const byte = this.text.charCodeAt(this.at - 1);
+    if (set !== single(byte)) return new PatternNode(ONE, set);
+    const node = new PatternNode(BYTE, set);
+    node.byte = byte;
+    node.text = String.fromCharCode(byte);
+    return node;
+  }
+
+  /** Reads what matches one byte. A string says what is wrong. */
+  private set(): ByteSet | string {
+    const { text, at } = this;
+    const byte = text.charCodeAt(at);
+    this.at++;
+    switch (text[at]) {
+      case '.':
+        return ANY;
+      case '%':
+        if (++this.at > text.length) return "malformed pattern (ends with '%')";
+        return escaped(text.charCodeAt(at + 1));
+      case '[': {
+        // a bracket that comes first belongs to the set
+        let end = at + (text[at + 1] === '^' ? 2 : 1);
+        do {
+          if (end >= text.length) return "malformed pattern (missing ']')";
+          if (text[end++] === '%' && end < text.length) end++;
+        } while (text[end] !== ']');
+        this.at = end + 1;
+        return bracketSet(text, at, end);
+      }
+      default:
+        return single(byte);
+    }
+  }
+}
+
+function mistake(message: string): PatternNode {
+  const node = new PatternNode(MISTAKE);
+  node.text = message;
+  return node;
+}
+
+/** The first item that is no capture's border. */
+function skipBorders(node: PatternNode): PatternNode {
+  while (node.kind === OPEN || node.kind === CLOSE) node = node.next;
+  return node;
+}
+
+/** True if the item matches one byte or more. */
+function needsByte({ kind, least }: PatternNode): boolean {
+  return kind === ONE || kind === BYTE || (kind === MANY && least > 0);
+}
+
+function firstSetOf(first: PatternNode): ByteSet | null {
+  const node = skipBorders(first);
+  return needsByte(node) && node.set !== ANY ? node.set : null;
+}
+
+/** A repetition that the next item ends needs no second try: `%d+:` */
+function markFinal(first: PatternNode): void {
+  for (let node = first; node.kind !== END && node.kind !== MISTAKE; node = node.next) {
+    if (node.kind !== MANY) continue;
+    spend(NODE_STEPS);
+    const next = skipBorders(node.next);
+    const ends = needsByte(next) && next.set.every((bit, byte) => bit === 0 || node.set[byte] === 0);
+    node.isFinal = next.kind === END || ends;
+  }
+}

@@ -1,0 +1,174 @@
+/** The library struct. A C long has 8 bytes. */
+import { badArgument, checkInteger, checkNumber, checkText } from '../runtime/arguments.ts';
+import { LuaError } from '../runtime/lua-errors.ts';
+import type { LuaResults, LuaValue } from '../runtime/lua-values.ts';
+import {
+  doubleOf,
+  floatBits,
+  floatOf,
+  highWord,
+  integerHigh,
+  integerLow,
+  lowWord,
+  signed,
+  unsigned,
+} from '../runtime/number-bits.ts';
+import { numberOf } from '../runtime/number-texts.ts';
+import { LuaTable } from '../runtime/table.ts';
+import { finishText, forgetText, reserve, startText, writeByte, writeText, written } from './byte-writer.ts';
+import { StructFormat } from './struct-format.ts';
+
+const MOST_RESULTS = 8000;
+const MOST_SIGNED = 2 ** 63;
+const TOO_SHORT = 'data string too short';
+
+export const structLibrary = LuaTable.of({
+  pack(text: LuaValue, ...values: LuaValue[]) {
+    const format = new StructFormat(checkText(text, 1, 'pack', arguments.length), 'pack');
+    startText();
+    try {
+      packAll(format, values);
+      return finishText();
+    } catch (thrown) {
+      forgetText();
+      throw thrown;
+    }
+  },
+
+  unpack(text: LuaValue, source: LuaValue, offset: LuaValue) {
+    const given = arguments.length;
+    const format = new StructFormat(checkText(text, 1, 'unpack', given), 'unpack');
+    const data = checkText(source, 2, 'unpack', given);
+    const start = offset === undefined ? 1 : checkInteger(offset, 3, 'unpack', given);
+    if (start === 0) badArgument(3, 'unpack', 'offset must be 1 or greater');
+    return unpackAll(format, data, start - 1, MOST_RESULTS - given);
+  },
+
+  size(text: LuaValue) {
+    const format = new StructFormat(checkText(text, 1, 'size', arguments.length), 'size');
+    let position = 0;
+    while (format.next()) {
+      const { option, size } = format;
+      position += format.padding(position) + size;
+      if (option === 's' || (option === 'c' && size === 0)) {
+        badArgument(1, 'size', `option '${option === 's' ? 's' : 'c0'}' has no fixed size`);
+      }
+      if (!/[\da-z]/i.test(option)) format.control();
+    }
+    return position;
+  },
+});
+
+function packAll(format: StructFormat, values: readonly LuaValue[]): void {
+  // behind the arguments there is a nil, so none is missing
+  const given = values.length + 2;
+  let number = 2;
+  let position = 0;
+  while (format.next()) {
+    const { option, size } = format;
+    const padding = format.padding(position);
+    for (let i = 0; i < padding; i++) writeByte(0);
+    position += padding + size;
+    const value = values[number - 2];
+    if (format.isInteger) {
+      const n = wholeNumber(checkNumber(value, number++, 'pack', given));
+      writeWords(integerHigh(n), integerLow(n), size, format.isBigEndian);
+    } else if (option === 'f') {
+      writeWords(0, floatBits(checkNumber(value, number++, 'pack', given)), size, format.isBigEndian);
+    } else if (option === 'd') {
+      const n = checkNumber(value, number++, 'pack', given);
+      writeWords(highWord(n), lowWord(n), size, format.isBigEndian);
+    } else if (option === 'x') writeByte(0);
+    else if (option === 'c' || option === 's') {
+      const packed = checkText(value, number++, 'pack', given);
+      // the original names the argument behind it
+      if (packed.length < size) badArgument(number, 'pack', 'string too short');
+      writeText(size === 0 ? packed : packed.substring(0, size));
+      if (size === 0) position += packed.length;
+      if (option === 's') {
+        writeByte(0);
+        position++;
+      }
+    } else format.control();
+  }
+}
+
+/** The integer of 64 bits that C makes of a number on x86-64. */
+function wholeNumber(n: number): number {
+  if (Number.isNaN(n) || n < -MOST_SIGNED) return -MOST_SIGNED;
+  return n < 2 * MOST_SIGNED ? Math.trunc(n) : 0;
+}
+
+/** Writes the lowest bytes of an integer; those behind the eighth are 0. */
+function writeWords(high: number, low: number, size: number, isBigEndian: boolean): void {
+  const start = reserve(size);
+  for (let i = 0; i < size; i++) {
+    const byte = i < 4 ? low >>> (i * 8) : i < 8 ? high >>> (i * 8 - 32) : 0;
+    written.bytes[isBigEndian ? start + size - 1 - i : start + i] = byte;
+  }
+  written.used = start + size;
+}
+
+/** `start`: negative ones are far behind the end, as in C. */
+function unpackAll(format: StructFormat, data: string, start: number, most: number): LuaResults {
+  const results: LuaValue[] = [];
+  let position = start;
+  while (format.next()) {
+    const { option, isBigEndian } = format;
+    let { size } = format;
+    position += format.padding(position);
+    if (position < 0 || position > data.length - size) badArgument(2, 'unpack', TOO_SHORT);
+    if (results.length + 2 > most) throw new LuaError('stack overflow (too many results)', 1);
+    if (format.isInteger) results.push(integerAt(data, position, size, isBigEndian, option >= 'a'));
+    else if (option === 'f') results.push(floatOf(wordAt(data, position, 4, isBigEndian, 0)));
+    else if (option === 'd') {
+      results.push(doubleOf(wordAt(data, position, 8, isBigEndian, 4), wordAt(data, position, 8, isBigEndian, 0)));
+    } else if (option === 'c') {
+      if (size === 0) size = sizeBefore(results, data.length - position);
+      results.push(data.substring(position, position + size));
+    } else if (option === 's') {
+      const end = data.indexOf('\0', position);
+      if (end < 0) throw new LuaError('unfinished string in data', 1);
+      results.push(data.substring(position, end));
+      size = end + 1 - position;
+    } else if (option !== 'x') format.control();
+    position += size;
+  }
+  results.push(position + 1);
+  return results;
+}
+
+/** Takes the last result: the size of a string. */
+function sizeBefore(results: LuaValue[], most: number): number {
+  const n = numberOf(results.at(-1));
+  if (n === undefined) throw new LuaError("format 'c0' needs a previous size", 1);
+  const size = wholeNumber(n);
+  if (size < 0 || size > most) badArgument(2, 'unpack', TOO_SHORT);
+  results.pop();
+  return size;
+}
+
+/** Four bytes of an integer from its byte `index` on, counted from the lowest. */
+function wordAt(data: string, start: number, size: number, isBigEndian: boolean, index: number): number {
+  let word = 0;
+  for (let i = Math.min(index + 4, size) - 1; i >= index; i--) {
+    word = (word << 8) | data.charCodeAt(isBigEndian ? start + size - 1 - i : start + i);
+  }
+  return word;
+}
+
+/** Only the lowest 8 bytes count. */
+function integerAt(data: string, start: number, size: number, isBigEndian: boolean, isSigned: boolean): number {
+  let low = wordAt(data, start, size, isBigEndian, 0);
+  let high = wordAt(data, start, size, isBigEndian, 4);
+  if (!isSigned) return unsigned(high, low);
+  // x86-64 shifts by the lowest 6 bits of the count, so that integers of more than 8 bytes have their sign somewhere below
+  const sign = (size * 8 - 1) & 63;
+  const highMask = sign < 32 ? -1 : -1 << (sign - 32);
+  const lowMask = sign < 32 ? -1 << sign : 0;
+  if ((high & highMask) !== 0 || (low & lowMask) !== 0) {
+    high |= highMask;
+    low |= lowMask;
+  }
+  return signed(high, low);
+}

@@ -1,0 +1,96 @@
+/**
+ * table.sort. The order of equal elements shows, and so does each call of the order function: elements are compared and exchanged in the
+ * sequence of Lua 5.1, a quicksort with the median of three as pivot.
+ */
+import { checkFunction, checkTable } from '../runtime/arguments.ts';
+import { spend } from '../runtime/limits.ts';
+import { callFromLibrary, LuaError } from '../runtime/lua-errors.ts';
+import { first, isTrue, type LuaFunction, type LuaResults, type LuaValue, NO_RESULTS } from '../runtime/lua-values.ts';
+import { lessThan } from '../runtime/operators.ts';
+import type { LuaTable } from '../runtime/table.ts';
+import { setFromLibrary } from './base-library.ts';
+
+type Order = (a: LuaValue, b: LuaValue) => boolean;
+
+/** The operator <. Its errors have no line if a library function has caused them. */
+function naturalOrder(a: LuaValue, b: LuaValue): boolean {
+  if (typeof a === 'number' && typeof b === 'number') return a < b;
+  if (typeof a === 'string' && typeof b === 'string') return a < b;
+  return callFromLibrary(lessThan as LuaFunction, a, b) as boolean;
+}
+
+export function sort(table: LuaValue, order: LuaValue): LuaResults {
+  const checked = checkTable(table, 1, 'sort', arguments.length);
+  const length = checked.length();
+  const less = order === undefined ? naturalOrder : orderOf(checkFunction(order, 2, 'sort', arguments.length));
+  sortBetween(checked, 1, length, less);
+  return NO_RESULTS;
+}
+
+function orderOf(f: LuaFunction): Order {
+  return (a, b) => isTrue(first(callFromLibrary(f, a, b)));
+}
+
+/** Exchanges two elements, whose values are known. */
+function exchange(table: LuaTable, i: number, valueAtI: LuaValue, j: number, valueAtJ: LuaValue): void {
+  setFromLibrary(table, i, valueAtJ);
+  setFromLibrary(table, j, valueAtI);
+}
+
+function sortBetween(table: LuaTable, low: number, high: number, less: Order): void {
+  while (low < high) {
+    const pivotAt = medianToMiddle(table, low, high, less);
+    if (high - low <= 2) return;
+    const middle = partition(table, low, high, pivotAt, less);
+    // the smaller part by a call of its own, so that calls stay few
+    if (middle - low < high - middle) {
+      sortBetween(table, low, middle - 1, less);
+      low = middle + 1;
+    } else {
+      sortBetween(table, middle + 1, high, less);
+      high = middle - 1;
+    }
+  }
+}
+
+/** Sorts the first, the middle and the last element. Returns the position of the middle one. */
+function medianToMiddle(table: LuaTable, low: number, high: number, less: Order): number {
+  spend(3);
+  let lowest = table.get(low);
+  let highest = table.get(high);
+  if (less(highest, lowest)) {
+    exchange(table, low, lowest, high, highest);
+    [lowest, highest] = [highest, lowest];
+  }
+  const middle = Math.floor((low + high) / 2);
+  if (high - low === 1) return middle;
+  const between = table.get(middle);
+  if (less(between, (lowest = table.get(low)))) exchange(table, middle, between, low, lowest);
+  else if (less((highest = table.get(high)), between)) exchange(table, middle, between, high, highest);
+  return middle;
+}
+
+/** Elements before the returned position are not greater than the one there, and those behind it not less. */
+function partition(table: LuaTable, low: number, high: number, pivotAt: number, less: Order): number {
+  const pivot = table.get(pivotAt);
+  exchange(table, pivotAt, pivot, high - 1, table.get(high - 1));
+  let i = low;
+  let j = high - 1;
+  for (;;) {
+    let left: LuaValue;
+    let right: LuaValue;
+    while (less((left = table.get(++i)), pivot)) pass(i <= high);
+    while (less(pivot, (right = table.get(--j)))) pass(j >= low);
+    spend(2);
+    if (j < i) break;
+    exchange(table, i, left, j, right);
+  }
+  exchange(table, high - 1, table.get(high - 1), i, table.get(i));
+  return i;
+}
+
+/** Counts an element that is on its side of the pivot already. */
+function pass(isInRange: boolean): void {
+  spend(1);
+  if (!isInRange) throw new LuaError('invalid order function for sorting', 1);
+}

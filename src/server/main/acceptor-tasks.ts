@@ -1,0 +1,43 @@
+/** The periodic tasks of the acceptor, which run once in the process. To add one, add it to the list. */
+
+import { enumWord } from '../../config/settings-table.ts';
+import { ROUND_MS } from '../net/load-meter.ts';
+import type { PeriodicTask } from '../threads/periodic-tasks.ts';
+import type { Acceptor } from './acceptor.ts';
+
+export function acceptorTasks(acceptor: Acceptor): PeriodicTask[] {
+  const { access, counters, samples, shutdown, saving, prefaulter, journalThreads, latchHolds, log, settings } =
+    acceptor;
+  const { host, stream, fullSyncs, replicaWatch, runningScripts, clientRecords } = acceptor;
+  const usedBytes = (): number => access.liveBytes() + runningScripts.storedBytes + clientRecords.dynamicBytes();
+  return [
+    {
+      name: 'sample counters for INFO',
+      everyMs: 100,
+      run: (nowMs) => samples.sample(nowMs, counters, usedBytes(), settings.number('maxmemory')),
+    },
+    { name: 'end the process if a shard is half changed', everyMs: 100, run: () => shutdown.checkShards() },
+    { name: 'take snapshots at save points, rewrite journals', everyMs: 100, run: () => saving.tick() },
+    { name: 'route connections', everyMs: ROUND_MS, run: () => acceptor.router.tick() },
+    { name: 'prefault memory', everyMs: 100, run: () => prefaulter.tick() },
+    { name: 'start journal threads that are needed', everyMs: 100, run: () => journalThreads.tick() },
+    { name: 'start and end workers', everyMs: 100, run: () => acceptor.pool.tick() },
+    { name: 'balance shards', everyMs: 1000, run: () => acceptor.balancer.tick() },
+    { name: 'log long latch holds', everyMs: 100, run: () => latchHolds.tick() },
+    { name: 'beat for the cluster thread', everyMs: 100, run: () => acceptor.cluster?.beat() },
+    { name: 'begin full synchronizations', everyMs: 100, run: () => fullSyncs.tick() },
+    { name: 'count replicas', everyMs: 1000, run: (nowMs) => host.watch(replicaWatch.tick(nowMs)) },
+    {
+      name: 'ping replicas',
+      get everyMs() {
+        return settings.number('repl-ping-replica-period') * 1000;
+      },
+      run: () => stream.ping(),
+    },
+    {
+      name: 'follow the setting loglevel',
+      everyMs: 100,
+      run: () => log.setLevel(enumWord('loglevel', settings.number('loglevel'))),
+    },
+  ];
+}

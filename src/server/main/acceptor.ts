@@ -1,0 +1,384 @@
+/** The main thread: creates the shared memory, starts the other threads, loads the data, and gives connections to the workers. */
+
+import { unlinkSync } from 'node:fs';
+import { availableParallelism } from 'node:os';
+import { Counters } from '../../../native-free-shm/counters.ts';
+import { usageConflict } from '../../commands/server/key-usage-setting.ts';
+import { listenersOf, mainPort, missingPortError } from '../../config/listeners.ts';
+import type { LoadedSettings } from '../../config/settings-parser.ts';
+import { SettingsStore, type SettingValues } from '../../config/settings-store.ts';
+import { REDIS_VERSION } from '../../config/version.ts';
+import type { CommandTable } from '../../engine/api/command.ts';
+import { setHistoryRules } from '../../engine/api/history-rules.ts';
+import { threadUsers } from '../../engine/api/thread-users.ts';
+import { ClientRecords } from '../../engine/stats/client-records.ts';
+import type { Log } from '../../engine/stats/log.ts';
+import { SAVE } from '../../engine/stats/save-state.ts';
+import { COUNTER_NAMES, type ServerCounters } from '../../engine/stats/server-counters.ts';
+import { ServerSamples } from '../../engine/stats/server-samples.ts';
+import { systemFiles } from '../../env/files.ts';
+import type { Host } from '../../env/host.ts';
+import { idleCoresMeter } from '../../env/idle-cores.ts';
+import { randomHex } from '../../env/random.ts';
+import { ClusterPorts } from '../../features/cluster/cluster-ports.ts';
+import type { ClusterMember } from '../../features/cluster/node/cluster-member.ts';
+import type { RaftNode } from '../../features/raft/node/raft-node.ts';
+import { Failover } from '../../features/replication/master/failover.ts';
+import { FullSyncs } from '../../features/replication/master/full-syncs.ts';
+import { ReplicaWatch } from '../../features/replication/master/replica-watch.ts';
+import { ShutdownWait } from '../../features/replication/master/shutdown-wait.ts';
+import { restoreApplyError } from '../../features/replication/replica/apply-errors.ts';
+import { resumeHistory, saveHistory } from '../../features/replication/replica/history-restart.ts';
+import { ReplicaRole } from '../../features/replication/replica/replica-role.ts';
+import { StreamLog } from '../../storage/backlog/stream-log.ts';
+import { ShardAccess } from '../../storage/shard/shard-access.ts';
+import { ACCEPTOR, FIRST_WORKER, STATE } from '../../storage/shard/shared-memory.ts';
+import { readerWorks } from '../net/socket-adoption.ts';
+import { NOTICES, SocketPassage, socketWay } from '../net/socket-passage.ts';
+import { TcpListeners } from '../net/tcp-listeners.ts';
+import { TlsStore } from '../net/tls-store.ts';
+import { DataDirectory, placeOf } from '../persistence/data-directory.ts';
+import { claimNumber, noteClaim } from '../persistence/folder-claim.ts';
+import { JournalRenewal } from '../persistence/journal-renewal.ts';
+import { baseBytes } from '../persistence/journal-rewrite.ts';
+import { switchMemoryRules } from '../persistence/memory-rule-switch.ts';
+import { switchRules } from '../persistence/rule-switch.ts';
+import { Saving } from '../persistence/saving.ts';
+import { Snapshots } from '../persistence/snapshots.ts';
+import { underAllLatchesSoon } from '../threads/all-latches.ts';
+import { commandsNamedBy } from '../threads/command-names.ts';
+import { MemoryPrefaulter } from '../threads/memory-prefaulter.ts';
+import { handleMessage } from '../threads/message-handlers.ts';
+import { mostClients, openFileLimit } from '../threads/open-files.ts';
+import { runPeriodically } from '../threads/periodic-tasks.ts';
+import { Rest } from '../threads/rest.ts';
+import { RunningScripts } from '../threads/running-scripts.ts';
+import { Supervisor, type WorkerLink } from '../threads/supervisor.ts';
+import type { Identity } from '../threads/thread-messages.ts';
+import { loadUsers } from '../threads/user-settings.ts';
+import { acceptorHandlers } from './acceptor-messages.ts';
+import { acceptorTasks } from './acceptor-tasks.ts';
+import { ConnectionRouter } from './connection-router.ts';
+import { JournalThreads } from './journal-threads.ts';
+import { LatchHoldReport } from './latch-hold-report.ts';
+import { NewConnections } from './new-connections.ts';
+import { ClientPause } from './pause-switch.ts';
+import { createProcessMemory, type ProcessMemory } from './process-memory.ts';
+import { ServiceManager } from './service-manager.ts';
+import { ShardBalancer } from './shard-balancer.ts';
+import { Shutdown } from './shutdown.ts';
+import { CANNOT_LOAD, Startup } from './startup.ts';
+import { WorkerPool } from './worker-pool.ts';
+
+/** Clients wait this long for the data before they get LOADING. */
+const PATIENCE_MS = 150;
+
+export class Acceptor {
+  readonly host: Host;
+  private readonly loaded: LoadedSettings;
+  readonly settings: SettingsStore;
+  readonly startup: Startup;
+  readonly log: Log;
+  readonly dataDirectory: DataDirectory;
+  readonly memory: ProcessMemory;
+  readonly access: ShardAccess;
+  readonly counters: ServerCounters;
+  /** Of all workers, for reading. */
+  readonly clientRecords: ClientRecords;
+  readonly runningScripts: RunningScripts;
+  readonly samples: ServerSamples;
+  readonly supervisor: Supervisor;
+  readonly pool: WorkerPool;
+  readonly balancer: ShardBalancer;
+  private readonly firstWorkers: readonly WorkerLink[];
+  private readonly sockets: SocketPassage;
+  readonly shutdown: Shutdown;
+  private readonly manager: ServiceManager;
+  readonly snapshots: Snapshots;
+  readonly saving: Saving;
+  readonly prefaulter: MemoryPrefaulter;
+  readonly journalThreads: JournalThreads;
+  readonly latchHolds: LatchHoldReport;
+  readonly clientPause: ClientPause;
+  readonly newConnections: NewConnections;
+  readonly router: ConnectionRouter;
+  readonly listeners: TcpListeners;
+  readonly stream: StreamLog;
+  readonly fullSyncs: FullSyncs;
+  readonly role: ReplicaRole;
+  readonly replicaWatch: ReplicaWatch;
+  readonly failover: Failover;
+  /** Null: Raft is off. */
+  readonly raft: RaftNode | null;
+  /** Null: cluster mode is off. */
+  cluster: ClusterMember | null = null;
+  readonly commands: CommandTable;
+  /** Words of SAVE. */
+  readonly saves: Float64Array;
+  /** The highest thread number, that of the journal thread. */
+  private readonly threads: number;
+  private readonly startedMs: number;
+
+  /** `workerLinks`: load their modules already, and wait for their memory. */
+  constructor(loaded: LoadedSettings, workerLinks: readonly WorkerLink[], host: Host, raft: RaftNode | null = null) {
+    this.host = host;
+    this.raft = raft;
+    this.startedMs = host.clock.monotonicMs();
+    this.loaded = loaded;
+    const settingsMemory = SettingsStore.create(
+      Object.fromEntries(loaded.values) as unknown as SettingValues,
+      loaded.configFile,
+    );
+    const settings = (this.settings = new SettingsStore(settingsMemory));
+    const startup = (this.startup = new Startup(settings, host, loaded.configFile === ''));
+    const log = (this.log = startup.log);
+    const dataDirectory = (this.dataDirectory = new DataDirectory(settings, log, host));
+    if (raft === null) startup.refuseRaftFolder();
+    else dataDirectory.skipsFiles = !raft.founds;
+    const wanted = settings.number('shards');
+    const shards = startup.step(CANNOT_LOAD, () => dataDirectory.open(wanted || availableParallelism(), wanted !== 0));
+    this.firstWorkers = workerLinks;
+    const memory = (this.memory = startup.step('The shared memory cannot be reserved', () =>
+      createProcessMemory(
+        settings,
+        settingsMemory,
+        workerLinks.length,
+        { shards, isStriped: dataDirectory.isStriped },
+        host.clock.wallMs(),
+        host.mostShardBytes,
+        raft?.identity.group.hashKey,
+      ),
+    ));
+    const { shared, journal } = memory;
+    const workers = shared.mostWorkers;
+    this.threads = FIRST_WORKER + workers;
+    const access = (this.access = new ShardAccess(shared, ACCEPTOR, this.threads));
+    this.commands = commandsNamedBy(settings.text('rename-command'));
+    const users = threadUsers(memory.users, this.commands, settings, access);
+    const problem = loadUsers(settings, users);
+    if (problem !== null) startup.fatal(`The users cannot be loaded: ${problem}`);
+    if (settings.flag('appendonly')) noteClaim(access.process, claimNumber(dataDirectory.place));
+    const saves = (this.saves = new Float64Array(memory.saves));
+    const counters = (this.counters = new Counters(memory.counters, COUNTER_NAMES, workers + 1));
+    this.samples = new ServerSamples(memory.samples);
+    this.clientRecords = new ClientRecords(memory.clients, -1);
+    const runningScripts = (this.runningScripts = new RunningScripts(memory.scripts));
+    this.sockets = new SocketPassage(workerLinks[0].isLocal === true ? 'transfer' : socketWay());
+    const supervisor = (this.supervisor = new Supervisor({
+      onMessage: (message) => handleMessage(handlers, message, host),
+      onDeath: host.guard((text) => this.shutdown.die(text), undefined),
+      sendSocket: (thread, worker, message) => this.sockets.send(thread, worker, message),
+    }));
+    const snapshots = (this.snapshots = new Snapshots({
+      ...{ host, settings, log, access, saves, shared, thread: this.threads + 1 },
+      changes: () => counters.sum('changes'),
+      libraries: () => runningScripts.libraryCodes(),
+      place: () => this.stream.place(),
+      aux: () => [
+        ['redis-ver', REDIS_VERSION],
+        ['redis-bits', '64'],
+        ['ctime', String(Math.floor(host.clock.wallMs() / 1000))],
+        ['used-mem', String(access.liveBytes())],
+        ['aof-base', '0'],
+      ],
+    }));
+    this.saving = new Saving({ host, settings, log, access, saves, journal, snapshots, raft });
+    this.clientPause = new ClientPause(access, () => access.ringWorkers(), host);
+    this.stream = new StreamLog(memory.replication, (worker) => access.ringWorker(worker));
+    this.shutdown = new Shutdown({
+      ...{ host, log, settings, access, journal, supervisor, raft },
+      replicas: new ShutdownWait({ host, settings, log, stream: this.stream, clientPause: this.clientPause }),
+      isBusy: () => runningScripts.isBusy(settings.number('busy-reply-threshold'), host.clock.steadyMs()),
+      hasJournalThread: () => this.journalThreads.startIfNeeded(),
+      save: () => snapshots.save(() => {}, false),
+      sealed: () => saveHistory(this),
+      stopSaving: () => snapshots.stop(),
+      stopListening: () => this.listeners.close(),
+      manager: (this.manager = new ServiceManager(settings, log)),
+    });
+    const renewal = new JournalRenewal({ host, settings, access, memory: journal, snapshots, log });
+    this.journalThreads = new JournalThreads({
+      ...{ host, memory, supervisor, settings, log, renewal },
+      threads: this.threads + 1,
+    });
+    this.prefaulter = new MemoryPrefaulter(shared, access, host);
+    this.latchHolds = new LatchHoldReport(host, access, shared, (text) => log.line('warning', text));
+    const clusterPorts = settings.flag('cluster-ports') ? new ClusterPorts(settings, access, memory.topology) : null;
+    this.newConnections = new NewConnections({
+      ...{ settings, clock: host.clock, access, workers, counters: counters.own(workers) },
+      serving: () => this.router.serving,
+      isOpen: () => {
+        users.sync();
+        return users.isOpen;
+      },
+      send: (worker, socket, port, nodePort) => supervisor.send(worker, { kind: 'client', socket, port, nodePort }),
+      workerOfNode: (node) => clusterPorts!.workerOf(node),
+      denyTls: (worker, socket, reply) => supervisor.send(worker, { kind: 'deny-tls', socket, reply }),
+    });
+    this.router = new ConnectionRouter({
+      ...{ settings, owners: access.owners, counters: counters.own(workers), steadyMs: host.clock.steadyMs },
+      idleCores: idleCoresMeter(),
+      openConnections: () => this.newConnections.open,
+      isStuck: (worker) => this.newConnections.isStuck(worker),
+      send: (worker, message) => supervisor.send(worker, message),
+    });
+    this.listeners = new TcpListeners({
+      ...{ settings, tls: new TlsStore(memory.tls), clusterPorts },
+      accept: host.guard((socket, port, nodePort) => this.newConnections.accept(socket, port, nodePort), undefined),
+      warn: (text) => log.line('warning', text),
+    });
+    this.pool = new WorkerPool(this, this.sockets, (worker) => this.newConnections.openOf(worker));
+    this.balancer = new ShardBalancer(this);
+    this.replicaWatch = new ReplicaWatch(settings, access, this.stream);
+    this.role = new ReplicaRole(this);
+    this.failover = new Failover({
+      ...{ host, settings, stream: this.stream, clientPause: this.clientPause, role: this.role, log },
+    });
+    this.fullSyncs = new FullSyncs({
+      ...{ host, settings, log, files: systemFiles, access, saves, snapshots, stream: this.stream, supervisor },
+    });
+    host.atExit(() => {
+      this.listeners.close();
+      this.newConnections.dropWaiting();
+    });
+    const handlers = acceptorHandlers(this);
+  }
+
+  /** Starts the server. Returns when the data is loaded. */
+  async run(): Promise<void> {
+    const { host, settings, startup, log, access, shutdown, newConnections } = this;
+    shutdown.watchProcess();
+    if (this.loaded.withoutEffect.length > 0)
+      log.line('warning', `Settings without effect in this version: ${this.loaded.withoutEffect.join(', ')}`);
+    const conflict = usageConflict(settings);
+    if (conflict !== null) startup.fatal(`Settings maxmemory-policy and memory-rule: ${conflict}`);
+    access.setState(STATE.loading, true);
+    const staticReader = process.env['SKEIN_READER'] !== 'data' && (await readerWorks());
+    if (!staticReader) log.line('notice', 'Connections are read through plain data events');
+    // a socket with `data` events may hold bytes that it has read
+    this.router.canMove = staticReader && this.sockets.way === 'transfer' && this.firstWorkers[0].isLocal !== true;
+    await this.listen();
+    if (settings.flag('cluster-enabled')) await this.openCluster();
+    // after listening: if the port is taken, the pid file may be that of the other server
+    startup.writePidFile();
+    startup.announce();
+    this.manager.loading();
+    await this.startThreads(staticReader);
+    this.limitClients();
+    await this.listenUnix();
+    const rest = new Rest(host, access, ACCEPTOR, this.counters);
+    const wakeTasks = runPeriodically(
+      host,
+      acceptorTasks(this),
+      () => {
+        access.mustHoldNothing();
+        return host.clock.monotonicMs();
+      },
+      (steadyMs) => rest.begins(steadyMs),
+    );
+    const onRing = host.guard(() => {
+      wakeTasks();
+      return false;
+    }, false);
+    access.doorbells[ACCEPTOR].listen(onRing);
+    host.atExit(() => access.doorbells[ACCEPTOR].close());
+    const patience = host.after(PATIENCE_MS, () => newConnections.acceptAll());
+    await this.load();
+    const problem = switchRules({ access, memory: this.memory.journal }, settings.text('durability-rule'));
+    if (problem !== null) startup.fatal(`The durability rules cannot be put in force: ${problem}`);
+    switchMemoryRules(access, settings.text('memory-rule'));
+    await this.raft?.start(this);
+    await this.replicaWatch.countGoodReplicas(host.clock.monotonicMs());
+    restoreApplyError(settings, this.stream, this.log);
+    await underAllLatchesSoon(access, () => {
+      resumeHistory(this);
+      setHistoryRules(access.process, settings.text('history-rule'), 0);
+      access.setState(STATE.loading, false);
+    });
+    await this.cluster?.start();
+    patience.close();
+    newConnections.acceptAll();
+    if (settings.text('replicaof') !== '' || this.stream.applyError.exists) await this.role.follow();
+    shutdown.noteServing();
+    const { inService: workers, ofShard: shards } = access.owners;
+    log.line('notice', `${workers} workers, ${shards.length} shards, port ${mainPort(settings)}, PID: ${process.pid}`);
+    const notice = NOTICES[this.sockets.way];
+    if (notice !== '') log.line('notice', notice);
+    for (const { name } of listenersOf(settings)) log.line('notice', `Ready to accept connections ${name}`);
+    this.manager.ready();
+  }
+
+  /** Recovers the journals and loads the data, which may be that of a Redis server. */
+  private async load(): Promise<void> {
+    const { dataDirectory, supervisor, access, snapshots, saves } = this;
+    const { journal } = this.memory;
+    try {
+      await dataDirectory.recover(supervisor, access, journal);
+      const loaded = await dataDirectory.load(supervisor, access);
+      saves[SAVE.loadedKeys] = loaded?.keys ?? 0;
+      saves[SAVE.expiredKeys] = loaded?.expired ?? 0;
+      await dataDirectory.takeOver(supervisor, access, journal, snapshots);
+      if (dataDirectory.hasDataSet) saves[SAVE.baseBytes] = baseBytes(placeOf(this.settings), journal.shards);
+    } catch (error) {
+      this.startup.fail(CANNOT_LOAD, error);
+    }
+  }
+
+  private async listen(): Promise<void> {
+    const missingPort = missingPortError(this.settings);
+    if (missingPort !== null) this.startup.fatal(missingPort);
+    const failure = await this.listeners.follow();
+    if (failure === null) return;
+    this.startup.fatalPort(`${failure.fatal}${failure.setting === 'port' ? ' Choose another port with --port.' : ''}`);
+  }
+
+  private async openCluster(): Promise<void> {
+    const { ClusterMember } = await import('../../features/cluster/node/cluster-member.ts');
+    this.cluster = new ClusterMember(this);
+    await this.cluster.open();
+  }
+
+  private async listenUnix(): Promise<void> {
+    const { settings, supervisor } = this;
+    const path = settings.path('unixsocket');
+    if (path === '') return;
+    try {
+      unlinkSync(path);
+    } catch {
+      // there is none, or it cannot be removed: then listening fails
+    }
+    const done = Promise.race([
+      supervisor.next(0, 'listening').then(() => ''),
+      supervisor.next(0, 'listen-failed').then(({ message }) => message),
+    ]);
+    supervisor.send(0, { kind: 'listen-unix', path, mode: settings.number('unixsocketperm') });
+    const failure = await done;
+    if (failure !== '') this.startup.fatal(`Failed opening Unix socket ${path}: ${failure}`);
+  }
+
+  /** Lowers `maxclients` if clients could use up the file descriptors that the server needs itself. */
+  private limitClients(): void {
+    const { settings, startup, log } = this;
+    const most = mostClients(this.newConnections.waiting, this.memory.shared.shards.length);
+    if (settings.number('maxclients') <= most) return;
+    const allowed = `the system allows ${openFileLimit()} open files (ulimit -n)`;
+    if (most < 1) startup.fatal(`There is no room for clients: ${allowed}`);
+    settings.change(() => new Map([['maxclients', most]]));
+    log.line('warning', `maxclients has been reduced to ${most}: ${allowed}`);
+  }
+
+  private async startThreads(staticReader: boolean): Promise<void> {
+    const { memory, threads } = this;
+    const identity: Identity = {
+      pid: process.pid,
+      runId: randomHex(20),
+      startedMs: this.startedMs,
+      executablePath: process.argv[1] ?? '',
+      configFile: this.loaded.configFile,
+    };
+    const movesConnections = this.router.canMove;
+    const ready = this.pool.begin(this.firstWorkers, { ...memory, threads, staticReader, movesConnections, identity });
+    if (this.settings.flag('appendonly')) this.journalThreads.start();
+    await ready;
+  }
+}

@@ -1,0 +1,102 @@
+/** `connection-routing slot`, on the acceptor: collects the workers' reports, and orders moves. */
+
+import type { SettingsStore } from '../../config/settings-store.ts';
+import { COUNTER } from '../../engine/stats/server-counters.ts';
+import type { ShardOwners } from '../../storage/shard/shard-owners.ts';
+import { ROUND_MS } from '../net/load-meter.ts';
+import type { LoadReport, RoutingToWorker } from '../threads/routing-messages.ts';
+import { planMoves } from './move-plan.ts';
+import { type Demand, ServingWorkers } from './serving-workers.ts';
+
+/** At least one worker serves for each 128 connections. Moving more of them after a sudden load would take too long. */
+const CONNECTIONS_PER_WORKER = 128;
+/** After moves, the reports need this long to show their effect. */
+const SETTLE_MS = 3.5 * ROUND_MS;
+/** A worker without commands does not report. */
+const REPORT_VALID_MS = 2.5 * ROUND_MS;
+const IDLE: LoadReport = { busy: 0, cpu: 0, isContended: false, active: 0, local: 0, movable: [] };
+/** Below this busy share one worker is enough, so the idle cores need not be read. */
+const LIGHT_LOAD = 0.3;
+
+export interface ConnectionRouterParts {
+  settings: SettingsStore;
+  owners: Pick<ShardOwners, 'inService'>;
+  /** The acceptor's own. */
+  counters: Float64Array;
+  steadyMs: () => number;
+  idleCores: (steadyMs: number) => number;
+  openConnections: () => number;
+  isStuck: (worker: number) => boolean;
+  send: (worker: number, message: RoutingToWorker) => void;
+}
+
+export class ConnectionRouter {
+  /** This version of Node.js can move open connections. Set at the start. */
+  canMove = false;
+  private readonly parts: ConnectionRouterParts;
+  private readonly needed = new ServingWorkers();
+  /** By worker. */
+  private readonly latest = new Map<number, { report: LoadReport; atMs: number }>();
+  private settledMs = 0;
+
+  constructor(parts: ConnectionRouterParts) {
+    this.parts = parts;
+    parts.counters[COUNTER.servingWorkers] = parts.owners.inService;
+  }
+
+  private get isOn(): boolean {
+    return this.canMove && this.parts.settings.text('connection-routing') === 'slot';
+  }
+
+  /** Workers 0 to `serving` - 1 get the connections that can move. */
+  get serving(): number {
+    const { settings, owners, openConnections } = this.parts;
+    // with rings every owner runs commands anyway
+    if (!this.isOn || settings.text('cross-shard') === 'ring') return owners.inService;
+    const least = Math.ceil(openConnections() / CONNECTIONS_PER_WORKER);
+    return Math.min(Math.max(this.needed.count, least), owners.inService);
+  }
+
+  noteReport(worker: number, report: LoadReport): void {
+    this.latest.set(worker, { report, atMs: this.parts.steadyMs() });
+  }
+
+  /** Called once a round. */
+  tick(): void {
+    if (this.isOn) this.decide(this.parts.steadyMs());
+    this.parts.counters[COUNTER.servingWorkers] = this.serving;
+  }
+
+  /** DEBUG SHUFFLE-CLIENTS. */
+  shuffle(): void {
+    const { inService } = this.parts.owners;
+    for (let worker = 0; worker < inService; worker++)
+      this.parts.send(worker, { kind: 'move-all-clients', to: (worker + 1) % inService });
+  }
+
+  private decide(nowMs: number): void {
+    const { owners, isStuck, send } = this.parts;
+    const reports = Array.from({ length: owners.inService }, (_, worker) => {
+      const latest = this.latest.get(worker);
+      return latest === undefined || nowMs - latest.atMs > REPORT_VALID_MS ? IDLE : latest.report;
+    });
+    this.needed.update(this.demandOf(reports, nowMs), reports.length);
+    if (nowMs < this.settledMs || reports.every((report) => report === IDLE)) return;
+    const moves = planMoves(
+      reports.map((report, worker) => (isStuck(worker) ? null : report)),
+      this.serving,
+    );
+    for (const [worker, orders] of Map.groupBy(moves, ({ from }) => from))
+      send(worker, { kind: 'move-clients', orders });
+    if (moves.length > 0) this.settledMs = nowMs + SETTLE_MS;
+  }
+
+  /** Clients on this machine need cores too: a worker that takes them lowers the throughput. Other programs get no such regard. */
+  private demandOf(reports: readonly LoadReport[], nowMs: number): Demand {
+    const sum = (field: 'busy' | 'cpu' | 'active' | 'local'): number =>
+      reports.reduce((total, report) => total + report[field], 0);
+    const busy = sum('busy');
+    const sharesCores = busy > LIGHT_LOAD && sum('local') * 2 > sum('active');
+    return { busy, cores: sharesCores ? sum('cpu') + this.parts.idleCores(nowMs) : Number.POSITIVE_INFINITY };
+  }
+}

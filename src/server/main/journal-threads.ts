@@ -1,0 +1,87 @@
+/** Starts the threads that write and sync the journals, and logs what they report. */
+import { Worker } from 'node:worker_threads';
+import { DOORBELL_WORDS } from '../../../native-free-shm/doorbell.ts';
+import type { SettingsStore } from '../../config/settings-store.ts';
+import { INDEX } from '../../config/settings-table.ts';
+import type { Log } from '../../engine/stats/log.ts';
+import { errnoText } from '../../env/files.ts';
+import type { Host } from '../../env/host.ts';
+import { threadUrl } from '../../env/thread-url.ts';
+import type { JournalReport } from '../../storage/journal/committer.ts';
+import { JournalControl } from '../../storage/journal/journal-control.ts';
+import { JOURNAL_STATE, POLICY } from '../../storage/journal/journal-memory.ts';
+import { takeLaneRequest } from '../../storage/journal/sync-lanes.ts';
+import { PROCESS } from '../../storage/shard/shared-memory.ts';
+import type { JournalRenewal } from '../persistence/journal-renewal.ts';
+import type { Supervisor } from '../threads/supervisor.ts';
+import type { ProcessMemory } from './process-memory.ts';
+
+export interface JournalThreadsParts {
+  host: Host;
+  memory: ProcessMemory;
+  supervisor: Supervisor;
+  settings: SettingsStore;
+  log: Log;
+  renewal: JournalRenewal;
+  /** How many threads the journal thread may ring. */
+  threads: number;
+}
+
+export class JournalThreads {
+  private readonly parts: JournalThreadsParts;
+  private readonly control: JournalControl;
+  private hasStarted = false;
+
+  constructor(parts: JournalThreadsParts) {
+    this.parts = parts;
+    this.control = new JournalControl(parts.memory.journal);
+  }
+
+  /** Starts the journal thread. */
+  start(): void {
+    if (this.parts.memory.journal.feedsRounds) return;
+    this.hasStarted = true;
+    const { threads } = this.parts;
+    const { journal, shared, latencyEvents, settings } = this.parts.memory;
+    const doorbells = { memory: shared.process, first: PROCESS.doorbells, stride: DOORBELL_WORDS, threads };
+    const latency = { events: latencyEvents, numbers: settings.values, threshold: INDEX['latency-monitor-threshold'] };
+    const thread = this.startThread('journal', { journal, doorbells, latency }, 'skein-journal', 'the journal thread');
+    const { host } = this.parts;
+    thread.on(
+      'message',
+      host.guard((report: JournalReport) => this.onReport(report), undefined),
+    );
+  }
+
+  /** Starts the journal thread once there is a journal. Returns whether it was ever started. */
+  startIfNeeded(): boolean {
+    if (!this.hasStarted && this.control.policy(0) !== POLICY.none) this.start();
+    return this.hasStarted;
+  }
+
+  /** Starts the journal thread, and the sync lanes when several files are to be synced at the same time. */
+  tick(): void {
+    const { journal } = this.parts.memory;
+    this.startIfNeeded();
+    if (!takeLaneRequest(journal)) return;
+    for (let lane = 0; lane < journal.lanes; lane++)
+      this.startThread('sync-lane', { journal, lane }, `skein-sync-${lane}`, `sync lane ${lane}`);
+  }
+
+  private startThread(file: string, workerData: object, name: string, title: string): Worker {
+    const url = threadUrl(file);
+    // other threads may close the files that this one has opened
+    const thread = new Worker(url, { workerData, name, trackUnmanagedFds: false });
+    this.parts.supervisor.watchJournal(thread, title);
+    this.parts.host.atExit(() => void thread.terminate());
+    return thread;
+  }
+
+  private onReport({ state, shard, errno }: JournalReport): void {
+    const { settings, log, renewal } = this.parts;
+    const works = settings.flag('appendonly') ? 'The journal files take writes again' : 'There is no journal any more';
+    const fails = `The journal of shard ${shard} cannot be written: ${errnoText(errno)}. Writes are refused.`;
+    log.line('warning', state === 0 ? works : fails);
+    if ((state & JOURNAL_STATE.syncFailed) !== 0) renewal.begin();
+  }
+}

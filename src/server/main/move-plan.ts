@@ -1,0 +1,129 @@
+/**
+ * Decides which connections move in one round. A pure function of the workers' reports. Three reasons, in this order:
+ *
+ *   gather   its worker does not serve any more
+ *   relieve  its worker is busy, and another one has much less to do, or far fewer connections
+ *   home     most of its commands use the shards of another worker, and its worker meets busy latches
+ *
+ * Invariant 1: no move takes a worker past its fair share of the active connections. A full worker gives one connection in exchange.
+ * Invariant 2: a move home never makes a worker so busy that the next round would relieve it.
+ */
+import type { ConnectionLoad, LoadReport, MoveOrder } from '../threads/routing-messages.ts';
+
+/** A worker is relieved if its busy share is above BUSY, and GAP above that of another one. */
+const BUSY = 0.7;
+const GAP = 0.3;
+/** Or if it has this many times its fair share of connections. */
+const CROWDED = 1.5;
+/** A move costs three threads some 50 µs each. */
+const MOST_MOVES = 128;
+
+export interface Move extends MoveOrder {
+  readonly from: number;
+}
+
+/** A worker as it will be after the moves that are planned so far. */
+interface Place {
+  readonly worker: number;
+  readonly isContended: boolean;
+  busy: number;
+  active: number;
+  /** Connections that are not planned to move yet, heaviest first. */
+  readonly movable: Set<ConnectionLoad>;
+}
+
+/** `reports`: by worker; null: it is stuck, and takes no part. Workers 0 to `serving` - 1 get connections. */
+export function planMoves(reports: readonly (LoadReport | null)[], serving: number): Move[] {
+  const places = reports.flatMap((report, worker) =>
+    report === null ? [] : { ...report, worker, movable: new Set(report.movable.toSorted((a, b) => b.load - a.load)) },
+  );
+  const targets = places.filter(({ worker }) => worker < serving);
+  if (targets.length === 0) return [];
+  const active = places.reduce((sum, place) => sum + place.active, 0);
+  const plan = new MovePlan(targets, Math.ceil(active / targets.length));
+  for (const place of places) if (place.worker >= serving) plan.gather(place);
+  for (const place of targets) if (isOverloaded(place.busy, plan.leastBy('busy').busy)) plan.relieve(place);
+  for (const place of targets) if (place.busy > BUSY) plan.thinOut(place);
+  for (const place of targets) if (place.isContended) plan.sendHome(place);
+  return plan.moves;
+}
+
+function isOverloaded(busy: number, leastBusy: number): boolean {
+  return busy > BUSY && busy - leastBusy > GAP;
+}
+
+class MovePlan {
+  readonly moves: Move[] = [];
+  private readonly targets: readonly Place[];
+  private readonly fairShare: number;
+
+  constructor(targets: readonly Place[], fairShare: number) {
+    this.targets = targets;
+    this.fairShare = fairShare;
+  }
+
+  gather(from: Place): void {
+    for (const connection of from.movable) this.tryMove(connection, from, this.leastBy('active'), () => true);
+  }
+
+  relieve(from: Place): void {
+    const isAtHome = (connection: ConnectionLoad): number => +(this.homeOf(connection) === from);
+    for (const connection of [...from.movable].sort((a, b) => isAtHome(a) - isAtHome(b))) {
+      const open = this.targets.filter((place) => place.active < this.fairShare || place.movable.size > 0);
+      const to = this.leastBy('busy', open);
+      // the gap must shrink clearly, and an exchange of equals changes nothing
+      const helps = (shift: number): boolean => shift > connection.load / 2 && shift < (from.busy - to.busy) * 0.75;
+      this.tryMove(connection, from, to, helps);
+    }
+  }
+
+  /** Saturated workers all look the same, but the clients of a crowded one wait longer. */
+  thinOut(from: Place): void {
+    for (const connection of [...from.movable].reverse())
+      if (from.active > this.fairShare * CROWDED + 1)
+        this.tryMove(connection, from, this.leastBy('active'), () => true);
+  }
+
+  sendHome(from: Place): void {
+    for (const connection of from.movable) {
+      const to = this.homeOf(connection);
+      if (to === null || to === from) continue;
+      this.tryMove(connection, from, to, (shift) => {
+        const loads = this.targets.map((place) => place.busy + (place === to ? shift : place === from ? -shift : 0));
+        return !isOverloaded(shift > 0 ? to.busy + shift : from.busy - shift, Math.min(...loads));
+      });
+    }
+  }
+
+  leastBy(measure: 'busy' | 'active', among = this.targets): Place {
+    return among.reduce((least, place) => (place[measure] < least[measure] ? place : least));
+  }
+
+  /** If the owner does not serve, all connections that use its shards still meet at one worker. */
+  private homeOf({ home }: ConnectionLoad): Place | null {
+    if (home < 0) return null;
+    return this.targets.find(({ worker }) => worker === home) ?? this.targets[home % this.targets.length];
+  }
+
+  /** `accepts` gets the load that would go from `from` to `to`. */
+  private tryMove(connection: ConnectionLoad, from: Place, to: Place, accepts: (shift: number) => boolean): void {
+    if (this.moves.length >= MOST_MOVES) return;
+    if (to.active < this.fairShare) {
+      if (accepts(connection.load)) this.move(connection, from, to);
+      return;
+    }
+    const partner = [...to.movable].findLast((other) => this.homeOf(other) !== to);
+    if (partner === undefined || !accepts(connection.load - partner.load)) return;
+    this.move(connection, from, to);
+    this.move(partner, to, from);
+  }
+
+  private move(connection: ConnectionLoad, from: Place, to: Place): void {
+    this.moves.push({ id: connection.id, from: from.worker, to: to.worker });
+    from.movable.delete(connection);
+    from.active--;
+    to.active++;
+    from.busy -= connection.load;
+    to.busy += connection.load;
+  }
+}

@@ -1,0 +1,155 @@
+/** New TCP connections, on the acceptor: which are refused, and which worker gets the others. */
+
+import type net from 'node:net';
+import type { SettingsStore } from '../../config/settings-store.ts';
+import { COUNTER } from '../../engine/stats/server-counters.ts';
+import type { Clock } from '../../env/clock.ts';
+import type { ShardAccess } from '../../storage/shard/shard-access.ts';
+import { FIRST_WORKER, PROCESS } from '../../storage/shard/shared-memory.ts';
+import { ANY_WORKER } from '../threads/routing-messages.ts';
+import type { PortKind } from '../threads/thread-messages.ts';
+
+const DENIED =
+  '-DENIED Skein is running in protected mode because protected mode is enabled and no password is set for the default user. ' +
+  'In this mode connections are only accepted from the loopback interface. To let other computers connect, set a password ' +
+  '(CONFIG SET requirepass), or disable protected mode (CONFIG SET protected-mode no) where the network is trusted.\r\n';
+const TOO_MANY = '-ERR max number of clients reached\r\n';
+/** A worker whose event loop has not turned for this long gets no new connections (rule "stuck workers"). */
+const STUCK_MS = 500;
+/**
+ * Further connections begin on all workers, because they may become subscribers or track keys, and then cannot move. The others move to
+ * the serving workers when they run commands.
+ */
+const FEW_CONNECTIONS = 16;
+
+export interface NewConnectionsParts {
+  settings: SettingsStore;
+  clock: Clock;
+  access: Pick<ShardAccess, 'process' | 'heartbeats' | 'owners'>;
+  /** May clients run commands without a password? */
+  isOpen: () => boolean;
+  /** The most that can run. */
+  workers: number;
+  /** See ConnectionRouter.serving. */
+  serving: () => number;
+  /** The acceptor's own. */
+  counters: Float64Array;
+  send: (worker: number, socket: net.Socket, port: PortKind, nodePort: number) => void;
+  /** The worker that serves the port of a node (cluster-ports). */
+  workerOfNode: (node: number) => number;
+  /** Has a worker make the TLS handshake, send the text and disconnect. */
+  denyTls: (worker: number, socket: net.Socket, text: string) => void;
+}
+
+export class NewConnections {
+  private readonly parts: NewConnectionsParts;
+  /** By worker: connections that it ever got, without those that have moved on. */
+  private readonly handed: Float64Array;
+  private accepting = false;
+  /** Connections that arrived before `acceptAll`. */
+  private readonly early: [socket: net.Socket, port: PortKind, nodePort: number][] = [];
+
+  constructor(parts: NewConnectionsParts) {
+    this.parts = parts;
+    this.handed = new Float64Array(parts.workers);
+  }
+
+  get waiting(): number {
+    return this.early.length;
+  }
+
+  /** Serves clients from now on. */
+  acceptAll(): void {
+    this.accepting = true;
+    for (const early of this.early.splice(0)) this.accept(...early);
+  }
+
+  /** For a server that ends before it serves clients. */
+  dropWaiting(): void {
+    for (const [socket] of this.early.splice(0)) socket.destroy();
+  }
+
+  accept(socket: net.Socket, port: PortKind, nodePort = -1): void {
+    const { settings, send, isOpen } = this.parts;
+    if (!this.accepting) this.early.push([socket, port, nodePort]);
+    else if (settings.flag('protected-mode') && isOpen() && !isLoopback(socket)) this.refuse(socket, port, DENIED);
+    else if (this.open >= settings.number('maxclients')) this.refuse(socket, port, TOO_MANY);
+    else if (!socket.destroyed) {
+      const worker = nodePort < 0 ? this.choose(port) : this.parts.workerOfNode(nodePort);
+      this.handed[worker]++;
+      send(worker, socket, port, nodePort);
+    }
+  }
+
+  /** An open connection has left worker `from`. Returns the worker that gets it: `to`, if that one can take it. */
+  pass(from: number, to: number): number {
+    this.handed[from]--;
+    const takesIt = to !== ANY_WORKER && to < this.parts.access.owners.inService && !this.isStuck(to);
+    const worker = takesIt ? to : this.choose('tcp');
+    this.handed[worker]++;
+    return worker;
+  }
+
+  /** Open connections of all workers. */
+  get open(): number {
+    return this.handed.reduce((sum, _, worker) => sum + this.openOf(worker), 0);
+  }
+
+  isStuck(worker: number): boolean {
+    const { access, clock } = this.parts;
+    return access.heartbeats.ageMs(FIRST_WORKER + worker, clock.monotonicMs()) > STUCK_MS;
+  }
+
+  private refuse(socket: net.Socket, port: PortKind, text: string): void {
+    this.parts.counters[COUNTER.connectionsRejected]++;
+    if (port === 'tcp') closeWith(socket, text);
+    else if (port === 'http') closeWith(socket, refusalOverHttp(text));
+    // no handshake for too many clients: that would be more work than serving them
+    else if (text === TOO_MANY) socket.destroy();
+    else this.parts.denyTls(this.choose(port), socket, text);
+  }
+
+  /** Open connections of a worker. It counts those that have ended in 32 bits, which wrap. */
+  openOf(worker: number): number {
+    return (
+      (this.handed[worker] - Atomics.load(this.parts.access.process, PROCESS.finished + FIRST_WORKER + worker)) | 0
+    );
+  }
+
+  /**
+   * The worker with the fewest open connections among the first that are not stuck, or among all if all are. Only plain connections can move
+   * when the load grows, so the others go to all workers.
+   */
+  private choose(port: PortKind): number {
+    const all = Array.from({ length: this.parts.access.owners.inService }, (_, worker) => worker);
+    const awake = all.filter((worker) => !this.isStuck(worker));
+    const candidates =
+      awake.length > 0
+        ? awake.slice(0, port === 'tcp' && this.open < FEW_CONNECTIONS ? this.parts.serving() : undefined)
+        : all;
+    return candidates.reduce((best, worker) => (this.openOf(worker) < this.openOf(best) ? worker : best));
+  }
+}
+
+/** `reply`: the error for Redis clients, with its minus sign and line end. */
+function refusalOverHttp(reply: string): string {
+  const body = JSON.stringify({ error: reply.slice(1, -2) });
+  const head = ['HTTP/1.1 503 Service Unavailable', 'Content-Type: application/json', 'Connection: close'];
+  return `${[...head, `Content-Length: ${body.length}`].join('\r\n')}\r\n\r\n${body}`;
+}
+
+function isLoopback(socket: net.Socket): boolean {
+  const address = socket.remoteAddress ?? '';
+  return address.startsWith('127.') || address === '::1' || address.startsWith('::ffff:127.');
+}
+
+/** Does not wait for the client to close its side: the connection would keep a file descriptor. */
+export function closeWith(socket: net.Socket, text: string): void {
+  socket.on('error', () => socket.destroy());
+  socket.write(text, () => socket.destroy());
+}
+
+/** Refuses a connection beyond maxclients. */
+export function refuseTooMany(socket: net.Socket): void {
+  closeWith(socket, TOO_MANY);
+}

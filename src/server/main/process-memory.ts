@@ -1,0 +1,95 @@
+/** Creates all memory that the threads of the process share. */
+
+import { totalmem } from 'node:os';
+import { Counters } from '../../../native-free-shm/counters.ts';
+import type { SettingsMemory, SettingsStore } from '../../config/settings-store.ts';
+import { createAclLog } from '../../engine/acl/acl-log.ts';
+import { createUsers } from '../../engine/acl/users.ts';
+import { createBusLog, createPubsubMemory } from '../../engine/pubsub/pubsub-memory.ts';
+import { createScriptStore } from '../../engine/scripting/script-store.ts';
+import { createClientRecords } from '../../engine/stats/client-records.ts';
+import { COMMAND_ROOM, createCommandStats } from '../../engine/stats/command-stats.ts';
+import { createErrorStats } from '../../engine/stats/error-stats.ts';
+import { createHotKeys } from '../../engine/stats/hot-keys-memory.ts';
+import { createLatencyEvents } from '../../engine/stats/latency-events.ts';
+import { createLatencyHistograms } from '../../engine/stats/latency-histograms.ts';
+import { createSaveState } from '../../engine/stats/save-state.ts';
+import { COUNTER_NAMES } from '../../engine/stats/server-counters.ts';
+import { createServerSamples } from '../../engine/stats/server-samples.ts';
+import { createShardLoads } from '../../engine/stats/shard-loads.ts';
+import { createSlotLoads } from '../../engine/stats/slot-loads.ts';
+import { createSlowLog } from '../../engine/stats/slow-log.ts';
+import { random32 } from '../../env/random.ts';
+import { createBusStatus } from '../../features/cluster/bus-status.ts';
+import { newHistoryId } from '../../storage/backlog/history-id.ts';
+import { createReplicationMemory } from '../../storage/backlog/replication-memory.ts';
+import type { Sharding } from '../../storage/files/data-set.ts';
+import { createJournalMemory } from '../../storage/journal/journal-memory.ts';
+import { SLOTS } from '../../storage/keyspace/slot.ts';
+import { arenaRoom, createSharedMemory } from '../../storage/shard/shared-memory.ts';
+import { createTopologyMemory } from '../../storage/shard/topology.ts';
+import { TlsStore } from '../net/tls-store.ts';
+import { clientCapacity } from '../threads/open-files.ts';
+import type { ThreadStart } from '../threads/thread-messages.ts';
+import { mostWorkers } from '../threads/worker-count.ts';
+
+/** More parallel syncs do not make a disk faster. */
+const MAX_SYNC_LANES = 3;
+
+/** What every worker gets. */
+export type ProcessMemory = Omit<
+  ThreadStart,
+  'thread' | 'worker' | 'threads' | 'staticReader' | 'movesConnections' | 'sockets' | 'identity' | 'rings'
+>;
+
+export function createProcessMemory(
+  settings: SettingsStore,
+  settingsMemory: SettingsMemory,
+  firstWorkers: number,
+  { shards, isStriped = false }: Sharding,
+  startedMs: number,
+  mostShardBytes: number,
+  hashKey: [number, number] = [random32() | 0, random32() | 0],
+): ProcessMemory {
+  const workers = mostWorkers(settings.number('max-workers'), firstWorkers);
+  const arenaBytes = Math.min(arenaRoom(totalmem()), mostShardBytes);
+  const isCluster = settings.flag('cluster-enabled');
+  const databases = settings.number('databases');
+  return {
+    // a replica loads the snapshot of its master into hidden databases
+    shared: createSharedMemory({
+      ...{ shards, workers: firstWorkers, mostWorkers: workers, hasRaft: settings.flag('raft') },
+      ...{ databases, rootCount: 2 * databases, arenaBytes, hashKey },
+      ...{ isCluster, isStriped },
+    }),
+    settings: settingsMemory,
+    journal: createJournalMemory(shards, {
+      lanes: Math.min(shards - 1, MAX_SYNC_LANES),
+      isStriped,
+      feedsRounds: settings.flag('raft'),
+    }),
+    // There is a record for every value that CONFIG SET maxclients can accept.
+    clients: createClientRecords(workers, clientCapacity()),
+    counters: new SharedArrayBuffer(Counters.bytes(COUNTER_NAMES, workers + 1)),
+    commandStats: createCommandStats(COMMAND_ROOM, workers),
+    errorStats: createErrorStats(workers),
+    samples: createServerSamples(),
+    latencyHistograms: createLatencyHistograms(COMMAND_ROOM, workers),
+    latencyEvents: createLatencyEvents(),
+    slowLog: createSlowLog(),
+    aclLog: createAclLog(),
+    shardLoads: createShardLoads(shards, workers),
+    slotLoads: createSlotLoads(SLOTS),
+    users: createUsers(),
+    largeRequests: createSlowLog(),
+    largeReplies: createSlowLog(),
+    hotKeys: createHotKeys(workers),
+    pubsub: { ...createPubsubMemory(workers, shards), ...(isCluster && { bus: createBusLog() }) },
+    scripts: createScriptStore(),
+    tls: TlsStore.create(),
+    topology: createTopologyMemory(settings.flag('cluster-enabled')),
+    bus: settings.flag('cluster-enabled') ? createBusStatus() : null,
+    saves: createSaveState(startedMs),
+    replication: createReplicationMemory(workers, newHistoryId(), mostShardBytes),
+  };
+}

@@ -1,0 +1,58 @@
+/** Reports the state of the server to the init system that started it, with the lines that Redis sends. */
+
+import type { SettingsStore } from '../../config/settings-store.ts';
+import { enumWord } from '../../config/settings-table.ts';
+import { supervisorOf } from '../../config/supervisor-of.ts';
+import type { Log } from '../../engine/stats/log.ts';
+import { sendToManager } from '../../env/notify-socket.ts';
+
+/** While the data is loaded, systemd hears from the server this often. */
+const STILL_THERE_MS = 10_000;
+
+export class ServiceManager {
+  private readonly kind: ReturnType<typeof supervisorOf>;
+  private readonly wanted: string;
+  private readonly log: Log;
+  private patience: NodeJS.Timeout | undefined;
+  private hasFailed = false;
+
+  constructor(settings: SettingsStore, log: Log) {
+    this.kind = supervisorOf(settings, process.env);
+    this.wanted = enumWord('supervised', settings.number('supervised'));
+    this.log = log;
+  }
+
+  loading(): void {
+    const { kind, wanted, log } = this;
+    if (kind === 'no' && wanted !== 'no' && wanted !== 'auto') {
+      const variable = wanted === 'upstart' ? 'UPSTART_JOB' : 'NOTIFY_SOCKET';
+      log.line('warning', `${wanted} supervision requested, but ${variable} not found!`);
+    }
+    if (kind !== 'systemd') return;
+    this.send('STATUS=Skein is loading...\n');
+    // otherwise systemd ends a server that loads longer than TimeoutStartSec
+    this.patience = setInterval(() => this.send(`EXTEND_TIMEOUT_USEC=${3 * STILL_THERE_MS * 1000}\n`), STILL_THERE_MS);
+    this.patience.unref();
+  }
+
+  ready(): void {
+    clearInterval(this.patience);
+    this.send('STATUS=Ready to accept connections\n');
+    this.send('READY=1\n');
+    if (this.kind !== 'upstart') return;
+    this.log.line('notice', 'Supervised by upstart, stops now to signal readiness.');
+    process.kill(process.pid, 'SIGSTOP');
+  }
+
+  /** Sends lines to systemd, if it supervises the server. */
+  send(lines: string): void {
+    if (this.kind !== 'systemd' || this.hasFailed) return;
+    const problem = sendToManager(lines, process.env);
+    if (problem === null) return;
+    this.hasFailed = true;
+    this.log.line(
+      'warning',
+      `systemd cannot be notified: ${problem}. It ends services of Type=notify that stay silent.`,
+    );
+  }
+}

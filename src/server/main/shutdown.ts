@@ -1,0 +1,297 @@
+/**
+ * How the process ends.
+ *
+ *   clean      SHUTDOWN or a signal: replicas catch up, a Raft leader hands over ─► writes refused ─► snapshot, if wanted ─► no new connections ─► workers send
+ *              pending replies to other workers, then to their own clients ─► journals sealed ─► exit 0
+ *   at once    while the data is loaded ─► exit 0, the files stay unchanged       while a slow script runs ─► exit 0, its changes are lost
+ *              a second signal ─► published records written ─► exit 1
+ *   crash      a thread died, or a bug ─► crash report, published records written ─► exit 1
+ *
+ * Invariant 1: records that are published to a journal are written before every end, as far as the disk takes them.
+ * Invariant 2: the acceptor's event loop runs during a shutdown, so signals and deaths of threads are noticed.
+ */
+
+import { rmSync } from 'node:fs';
+import { SHUTDOWN_WORDS } from '../../config/settings-process.ts';
+import type { SettingsStore } from '../../config/settings-store.ts';
+import type { Log } from '../../engine/stats/log.ts';
+import type { Host } from '../../env/host.ts';
+import { pause } from '../../env/pauses.ts';
+import type { RaftNode } from '../../features/raft/node/raft-node.ts';
+import type { ShutdownWait } from '../../features/replication/master/shutdown-wait.ts';
+import { JournalControl } from '../../storage/journal/journal-control.ts';
+import { type JournalMemory, POLICY } from '../../storage/journal/journal-memory.ts';
+import type { ShardAccess } from '../../storage/shard/shard-access.ts';
+import { SHARD, STATE } from '../../storage/shard/shared-memory.ts';
+import { writeOutJournals } from '../persistence/journal-write-out.ts';
+import { WORKING_NAME } from '../persistence/snapshots.ts';
+import { underAllLatchesSoon } from '../threads/all-latches.ts';
+import { crashReport } from '../threads/crash-report.ts';
+import { stackOf } from '../threads/source-places.ts';
+import type { Supervisor } from '../threads/supervisor.ts';
+import type { ShutdownRequest } from '../threads/thread-messages.ts';
+import type { ServiceManager } from './service-manager.ts';
+
+const REFUSED = '-ERR Errors trying to SHUTDOWN. Check logs.\r\n';
+const JOURNAL_STOP_MS = 60_000;
+/** The terminal sends Ctrl-C to the server and to `npm start`, which passes it on: a second signal so soon after the first is ignored. */
+const HAS_ECHO = process.env['npm_lifecycle_event'] === 'start';
+const ECHO_MS = 1000;
+
+export interface ShutdownParts {
+  host: Host;
+  log: Log;
+  settings: SettingsStore;
+  access: ShardAccess;
+  journal: JournalMemory;
+  supervisor: Supervisor;
+  manager: ServiceManager;
+  replicas: ShutdownWait;
+  raft: RaftNode | null;
+  /** True if a slow script runs. */
+  isBusy: () => boolean;
+  /** Starts the journal thread if there is a journal since a moment ago. False: there never was one. */
+  hasJournalThread: () => boolean;
+  /** Takes a snapshot. Returns null, or why it failed. */
+  save: () => Promise<string | null>;
+  stopSaving: () => Promise<void>;
+  /** The journals have all changes, and are closed. */
+  sealed: () => void;
+  stopListening: () => void;
+}
+
+export class Shutdown {
+  /** The shutdown has begun, but still waits until other members of the Raft group lead. */
+  isHandingOver = false;
+  private readonly parts: ShutdownParts;
+  private readonly control: JournalControl;
+  /** Steady ms of the last signal, unless its shutdown failed with the snapshot. */
+  private signalledMs = Number.NEGATIVE_INFINITY;
+  private begun = false;
+  /** Of all clients that have requested the running shutdown. */
+  private readonly refusals: ((reply: string) => void)[] = [];
+  /** SHUTDOWN FORCE: errors are ignored. */
+  private forced = false;
+  /** The journal thread can run the last sync. */
+  private served = false;
+
+  constructor(parts: ShutdownParts) {
+    this.parts = parts;
+    this.control = new JournalControl(parts.journal);
+  }
+
+  /** Handles signals and uncaught errors. */
+  watchProcess(): void {
+    this.parts.host.follow({
+      onSignal: (name) => this.onSignal(name),
+      onAbort: () => this.onAbort(),
+      onError: (error) => this.die(stackOf(error)),
+    });
+  }
+
+  /** The data is loaded. */
+  noteServing(): void {
+    this.served = true;
+  }
+
+  get hasBegun(): boolean {
+    return this.begun;
+  }
+
+  private get isLoading(): boolean {
+    return (this.parts.access.stateBits() & STATE.loading) !== 0;
+  }
+
+  private onSignal(name: 'SIGTERM' | 'SIGINT'): void {
+    const { log, settings, host } = this.parts;
+    const isFirst = this.signalledMs === Number.NEGATIVE_INFINITY;
+    const nowMs = host.clock.steadyMs();
+    if (HAS_ECHO && nowMs - this.signalledMs < ECHO_MS) return;
+    if (!isFirst && (this.begun || this.control.state !== 0)) {
+      log.line('warning', `Received ${name} again, exiting now without waiting for anything`);
+      this.leave(1);
+    }
+    this.signalledMs = nowMs;
+    if (this.isLoading) {
+      log.line('warning', `Received ${name} during loading, exiting now`);
+      host.watch(this.leaveWhileLoading());
+      return;
+    }
+    log.line('warning', `Received ${name} scheduling shutdown...`);
+    const bits = settings.number(name === 'SIGTERM' ? 'shutdown-on-sigterm' : 'shutdown-on-sigint');
+    const has = (word: (typeof SHUTDOWN_WORDS)[number]) => (bits & (1 << SHUTDOWN_WORDS.indexOf(word))) !== 0;
+    const save = has('save') ? true : has('nosave') ? false : null;
+    host.watch(this.request({ save, now: has('now'), force: has('force') }, () => {}));
+  }
+
+  /** Clean shutdown. `refuse` gets an error reply if it is not possible; otherwise the client sees its connection close. */
+  async request(request: ShutdownRequest, refuse: (reply: string) => void): Promise<void> {
+    const { log, access, supervisor, replicas } = this.parts;
+    if (this.isLoading) return this.leaveWhileLoading();
+    if (this.parts.isBusy()) {
+      // the script may never end; its changes are not published. Clients come here only by SHUTDOWN NOSAVE
+      log.line('warning', 'A script is busy: exiting now, without waiting for its end');
+      this.leave(0);
+    }
+    this.forced = this.forced || request.force;
+    if (this.begun) {
+      this.refusals.push(refuse);
+      const isUrgent = request.now || request.force;
+      if (isUrgent && !replicas.interrupt('hurried')) supervisor.broadcast({ kind: 'stop', now: true });
+      return;
+    }
+    if (this.control.state !== 0 && !request.force) {
+      log.line(
+        'warning',
+        'The journal cannot be written; shutdown is refused. Use SHUTDOWN FORCE, or repeat the signal, to lose what is not on disk.',
+      );
+      refuse(REFUSED);
+      return;
+    }
+    this.begun = true;
+    this.refusals.push(refuse);
+    log.line('warning', 'User requested shutdown...');
+    if (!request.now && !(await replicas.wait())) return this.goOn();
+    this.isHandingOver = true;
+    if (!request.now) await this.parts.raft?.shutdownStep('retire');
+    this.isHandingOver = false;
+    this.parts.manager.send('STOPPING=1\n');
+    await underAllLatchesSoon(access, () => access.setState(STATE.shuttingDown, true));
+    await this.parts.stopSaving();
+    if (!(await this.saved(request))) return this.goOn();
+    this.parts.stopListening();
+    await this.parts.raft?.shutdownStep('stop');
+    await this.quiesce();
+    supervisor.broadcast({ kind: 'stop', now: request.now || this.forced });
+    await supervisor.allStopped();
+    await this.finish();
+  }
+
+  /** SHUTDOWN ABORT. False: no shutdown waits for replicas; its later steps cannot be aborted. */
+  abort(): boolean {
+    const isAborted = this.parts.replicas.interrupt('aborted');
+    if (isAborted) this.parts.log.line('notice', 'Shutdown manually aborted.');
+    return isAborted;
+  }
+
+  /** The shutdown has failed or was aborted. */
+  private goOn(): void {
+    this.begun = this.forced = false;
+    this.signalledMs = Number.NEGATIVE_INFINITY;
+    this.parts.replicas.release();
+    this.parts.raft?.shutdownStep('resume');
+    for (const refuse of this.refusals.splice(0)) refuse(REFUSED);
+  }
+
+  /** Waits until every worker has sent the replies for blocked clients of other workers. Only then may a worker stop. */
+  private async quiesce(): Promise<void> {
+    const { supervisor } = this.parts;
+    const quiet = supervisor.nextOfAll('quiet');
+    supervisor.broadcast({ kind: 'quiesce' });
+    await quiet;
+  }
+
+  /** Takes the snapshot if it was asked for, or if there are save points and no journal. False: it failed, and the server continues. */
+  private async saved(request: ShutdownRequest): Promise<boolean> {
+    const { settings, access, log, save } = this.parts;
+    const wanted = request.save ?? (settings.text('save') !== '' && this.control.policy(0) === POLICY.none);
+    if (!wanted) return true;
+    log.line('notice', 'Saving the final RDB snapshot before exiting.');
+    this.parts.manager.send('STATUS=Saving the final RDB snapshot\n');
+    const problem = await save();
+    if (problem === null || this.forced) return true;
+    log.line('warning', "Error trying to save the DB, can't exit.");
+    this.parts.manager.send("STATUS=Error trying to save the DB, can't exit.\n");
+    await underAllLatchesSoon(access, () => access.setState(STATE.shuttingDown, false));
+    return false;
+  }
+
+  /** All workers have stopped: syncs the journals and exits. */
+  private async finish(): Promise<never> {
+    const clean = await this.stopJournal();
+    if (clean) this.parts.sealed();
+    this.parts.log.line(
+      'warning',
+      clean ? 'Skein is now ready to exit, bye bye...' : 'The journal could not be written to its end',
+    );
+    this.removeFiles();
+    if (clean || this.forced) this.parts.host.exit(0, '');
+    this.parts.host.exit(1, 'The journal could not be written to its end');
+  }
+
+  /** The journal thread writes, syncs and seals all files. False: it could not. */
+  private async stopJournal(): Promise<boolean> {
+    const { control } = this;
+    const { host, hasJournalThread, supervisor } = this.parts;
+    if (!hasJournalThread()) return control.state === 0;
+    supervisor.expectJournalEnd();
+    control.stop();
+    const endMs = host.clock.steadyMs() + JOURNAL_STOP_MS;
+    while (!control.stopped() && host.clock.steadyMs() < endMs) await pause(1);
+    return control.stopped() && control.state === 0;
+  }
+
+  /** At the start there is nothing to write. Before DEBUG RELOAD everything was written, but perhaps not synced. */
+  private async leaveWhileLoading(): Promise<void> {
+    if (this.begun) return;
+    this.begun = true;
+    if (this.served) await this.finish();
+    this.removeFiles();
+    this.parts.host.exit(0, '');
+  }
+
+  private leave(code: number): never {
+    // first: clients that see their connection close cannot connect again
+    this.parts.stopListening();
+    writeOutJournals(this.parts.journal);
+    this.removeFiles();
+    this.parts.host.exit(code, code === 0 ? '' : 'The server was ended by a second signal');
+  }
+
+  private removeFiles(): void {
+    const { settings } = this.parts;
+    const snapshot = `${settings.path('dir')}/${WORKING_NAME}`;
+    for (const path of [settings.path('pidfile'), settings.path('unixsocket'), snapshot]) {
+      try {
+        if (path !== '') rmSync(path, { force: true });
+      } catch {
+        // for instance a directory
+      }
+    }
+  }
+
+  /** Ends the process if a command has left a shard half changed (rule "half a change ends the process"). */
+  checkShards(): void {
+    const shard = this.poisoned();
+    if (shard >= 0) this.die(`shard ${shard} was left half changed`);
+  }
+
+  private poisoned(): number {
+    return this.parts.access.headers.findIndex((header) => Atomics.load(header.i32, SHARD.poisoned) !== 0);
+  }
+
+  /** Ends the process after a thread died or a bug was found. */
+  die(text: string): never {
+    const shard = this.poisoned();
+    const shown = `SKEIN BUG: ${shard < 0 ? '' : `(shard ${shard} was left half changed) `}${text}`;
+    this.report(shown);
+    this.parts.host.complain(`=== ${shown}`);
+    writeOutJournals(this.parts.journal);
+    this.parts.host.exit(1, shown);
+  }
+
+  private report(error: string): void {
+    const { log, settings, access, host } = this.parts;
+    const isWanted = settings.flag('crash-log-enabled');
+    log.line(
+      'warning',
+      isWanted ? crashReport(error, access, host.clock.monotonicMs()) : `=== ${error.split('\n', 1)[0]}`,
+    );
+  }
+
+  /** SIGABRT: reports, writes the journals, then aborts, so that the system can write a core dump. */
+  private onAbort(): void {
+    this.report(stackOf(new Error('Skein crashed by signal: SIGABRT')));
+    writeOutJournals(this.parts.journal);
+  }
+}

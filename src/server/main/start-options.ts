@@ -1,0 +1,60 @@
+/** Turns the command line into settings, or prints --version and --help. */
+import { existsSync, globSync, readFileSync } from 'node:fs';
+import {
+  informationWanted,
+  type LoadedSettings,
+  loadSettings,
+  redactCommandLine,
+  SettingsError,
+  type SettingsSources,
+  USAGE,
+  unknownSubcommand,
+} from '../../config/settings-parser.ts';
+import { REDIS_VERSION, SKEIN_VERSION } from '../../config/version.ts';
+import { realDirectory } from '../../env/files.ts';
+
+const SOURCES: SettingsSources = {
+  readFile: (path) => readFileSync(path),
+  readStdin: () => readFileSync(0),
+  listFiles: (pattern) => globSync(pattern).sort(),
+  directory: realDirectory,
+  cwd: process.cwd(),
+};
+
+/** Null: the command line asked for information, which was printed. Bad settings end the process. */
+export async function prepareStart(args: readonly string[]): Promise<LoadedSettings | null> {
+  const wanted = informationWanted(args);
+  if (wanted === 'version')
+    process.stdout.write(`Skein server v=${SKEIN_VERSION} redis=${REDIS_VERSION} node=${process.versions.node}\n`);
+  if (wanted === 'help') process.stdout.write(USAGE);
+  if (wanted !== null) return null;
+  const refusal = unknownSubcommand(args, existsSync);
+  if (refusal !== null) {
+    process.stderr.write(`${refusal}\n`);
+    process.exit(1);
+  }
+  // The title replaces the arguments that `ps` shows to every user of the machine.
+  const title = redactCommandLine(args);
+  if (title !== null) process.title = title;
+  try {
+    const loaded = loadSettings(args, SOURCES);
+    await checkRenames(loaded);
+    return loaded;
+  } catch (error) {
+    if (!(error instanceof SettingsError)) throw error;
+    process.stderr.write(`${error.message}\n`);
+    process.exit(1);
+  }
+}
+
+/** Checks `rename-command`, which the workers carry out. Loads the command table only if commands are renamed. */
+async function checkRenames({ values, places }: LoadedSettings): Promise<void> {
+  const renames = values.get('rename-command') as string;
+  if (renames === '') return;
+  const { renameCommands } = await import('../threads/command-names.ts');
+  const { COMMANDS } = await import('../../commands/command-table.ts');
+  const refused = renameCommands(COMMANDS.copy(), renames);
+  if (refused === null) return;
+  const place = places.get('rename-command')?.[refused.index];
+  throw new SettingsError(`${place}: 'rename-command' cannot be obeyed: ${refused.problem}.`);
+}

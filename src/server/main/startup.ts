@@ -1,0 +1,130 @@
+/** The process before it serves: log, working directory, pid file, and the end of a start that fails. */
+
+import { existsSync, writeFileSync } from 'node:fs';
+import { resolve } from 'node:path';
+import { raftFolder } from '../../config/settings-raft.ts';
+import type { SettingsStore } from '../../config/settings-store.ts';
+import { enumWord } from '../../config/settings-table.ts';
+import { REDIS_VERSION, SKEIN_VERSION } from '../../config/version.ts';
+import { Log } from '../../engine/stats/log.ts';
+import type { Host } from '../../env/host.ts';
+import { DamageError } from '../../storage/files/damage.ts';
+import { DataSetError } from '../../storage/files/data-set.ts';
+import { LostDurableDataError } from '../../storage/files/greatest-cut.ts';
+import { TruncatedError } from '../../storage/files/recovery.ts';
+import { logSink } from '../threads/log-sink.ts';
+
+export const CANNOT_LOAD = 'The data cannot be loaded';
+
+export class Startup {
+  readonly log: Log;
+  private readonly settings: SettingsStore;
+  private readonly host: Host;
+  private announced = false;
+
+  /** `createsDirectory`: the directory is the default one, which may not exist yet. */
+  constructor(settings: SettingsStore, host: Host, createsDirectory: boolean) {
+    this.settings = settings;
+    this.host = host;
+    // first, because a relative log file is in the directory
+    const problem = this.enterDirectory(createsDirectory);
+    this.log = new Log(process.pid, host.clock.wallMs, this.openLog());
+    this.log.setLevel(enumWord('loglevel', settings.number('loglevel')));
+    if (problem !== null) this.fatal(problem);
+  }
+
+  private openLog(): (line: string) => void {
+    const { host } = this;
+    const file = this.settings.path('logfile');
+    if (file === '') return logSink('', host);
+    const path = resolve(file);
+    try {
+      writeFileSync(path, '', { flag: 'a' });
+    } catch (error) {
+      const problem = `Can't open the log file: ${(error as Error).message}`;
+      host.complain(problem);
+      host.exit(1, problem);
+    }
+    return logSink(path, host);
+  }
+
+  /** Returns the problem, or null. */
+  private enterDirectory(creates: boolean): string | null {
+    const dir = this.settings.path('dir');
+    try {
+      this.host.enterDirectory(dir, creates);
+      return null;
+    } catch (error) {
+      return `Can't chdir to '${dir}': ${(error as Error).message}. Choose a directory with --dir.`;
+    }
+  }
+
+  /** Without Raft, the server would ignore the data of the group. */
+  refuseRaftFolder(): void {
+    const folder = raftFolder(this.settings.path('dir'));
+    if (!existsSync(`${folder}/identity`)) return;
+    this.fatal(
+      `${folder} has the data of a Raft group: start with --raft yes. ` +
+        'To use the data without Raft, run SAVE on the leader, and copy its dump.rdb into an empty directory.',
+    );
+  }
+
+  writePidFile(): void {
+    const path = this.settings.path('pidfile');
+    if (path === '') return;
+    try {
+      writeFileSync(path, `${process.pid}\n`);
+    } catch (error) {
+      this.log.line('warning', `Cannot write ${path}: ${(error as Error).message}`);
+    }
+  }
+
+  /** Logs the first line. Clients may connect from now on, or the next lines say why not. */
+  announce(): void {
+    if (this.announced) return;
+    this.announced = true;
+    this.log.line(
+      'notice',
+      `Skein ${SKEIN_VERSION} (Redis ${REDIS_VERSION}) on Node.js ${process.versions.node} is starting, PID: ${process.pid}`,
+    );
+  }
+
+  /** Runs a step of the start, see `fail`. */
+  step<T>(title: string, run: () => T): T {
+    try {
+      return run();
+    } catch (error) {
+      return this.fail(title, error);
+    }
+  }
+
+  /** Ends the server with one line if the system or the data is at fault; throws bugs again. */
+  fail(title: string, error: unknown): never {
+    const isExpected =
+      error instanceof DamageError ||
+      error instanceof DataSetError ||
+      error instanceof LostDurableDataError ||
+      error instanceof TruncatedError ||
+      (error instanceof RangeError && error.message.includes('allocation failed')) ||
+      (error instanceof Error && 'syscall' in error);
+    if (!isExpected) throw error;
+    this.fatal(`${title}: ${error.message}`);
+  }
+
+  /** Ends the server after a line in the log. */
+  fatal(text: string): never {
+    this.announce();
+    this.end(text);
+  }
+
+  /** The same if the port is taken: the first line of a start would look as if the server were there. */
+  fatalPort(text: string): never {
+    this.end(text);
+  }
+
+  private end(text: string): never {
+    this.log.line('warning', text);
+    if (this.settings.path('logfile') !== '') this.host.complain(text);
+    this.host.exit(1, text);
+  }
+}

@@ -1,0 +1,60 @@
+/** The settings that limit connections, as plain numbers for hot code. Read again when settings change. */
+import { HEAP_SHARE } from '../../../native-free-shm/heap-budget.ts';
+import { OUTPUT_LIMIT_NUMBERS } from '../../config/settings-codec-lists.ts';
+import type { SettingsStore } from '../../config/settings-store.ts';
+import { INDEX } from '../../config/settings-table.ts';
+import { loggedFrom } from '../../engine/api/size-logs.ts';
+
+/** client-output-buffer-limit for one class of connections; Infinity where the setting is 0. */
+export interface OutputLimit {
+  hardBytes: number;
+  softBytes: number;
+  softMs: number;
+}
+
+/** One object per worker. */
+export interface ConnectionLimits {
+  /** client-query-buffer-limit and proto-max-bulk-len. */
+  queryBytes: number;
+  bulkBytes: number;
+  /** The limit for one reply, and for all unsent output of a client that has no hard limit. */
+  replyBytes: number;
+  /** COMMANDLOG records requests and replies from these sizes on. */
+  loggedRequestBytes: number;
+  loggedReplyBytes: number;
+  /** By OUTPUT_CLASS. */
+  readonly output: readonly OutputLimit[];
+}
+
+/** In the order of the setting client-output-buffer-limit. */
+export const OUTPUT_CLASS = { normal: 0, replica: 1, pubsub: 2 } as const;
+
+/** These limits apply until a client has logged in. The input has room for the longest frame and one read. */
+export const MAX_ANONYMOUS_INPUT_BYTES = 1 << 20;
+export const MAX_ANONYMOUS_OUTPUT_BYTES = 64 * 1024;
+/** Some data commands need a few words of the heap for each argument. */
+export const MAX_CLIENT_ARGUMENTS = Math.floor(HEAP_SHARE.request / 64);
+const MIN_REPLY_LIMIT = 2 ** 30;
+
+export function newConnectionLimits(): ConnectionLimits {
+  const output = Object.values(OUTPUT_CLASS).map(() => ({ hardBytes: 0, softBytes: 0, softMs: 0 }));
+  const loggedRequestBytes = Number.POSITIVE_INFINITY;
+  const loggedReplyBytes = Number.POSITIVE_INFINITY;
+  return { queryBytes: 0, bulkBytes: 0, replyBytes: MIN_REPLY_LIMIT, loggedRequestBytes, loggedReplyBytes, output };
+}
+
+export function readConnectionLimits(settings: SettingsStore, into: ConnectionLimits): void {
+  into.queryBytes = settings.number('client-query-buffer-limit');
+  into.bulkBytes = settings.number('proto-max-bulk-len');
+  into.replyBytes = Math.max(MIN_REPLY_LIMIT, 2 * into.bulkBytes);
+  into.loggedRequestBytes = loggedFrom(settings, 'request');
+  into.loggedReplyBytes = loggedFrom(settings, 'reply');
+  const first = INDEX['client-output-buffer-limit'];
+  for (let i = 0; i < into.output.length; i++) {
+    const at = first + i * OUTPUT_LIMIT_NUMBERS;
+    const [hard, soft, softSeconds] = settings.values.subarray(at, at + OUTPUT_LIMIT_NUMBERS);
+    into.output[i].hardBytes = hard === 0 ? Number.POSITIVE_INFINITY : hard;
+    into.output[i].softBytes = soft === 0 ? Number.POSITIVE_INFINITY : soft;
+    into.output[i].softMs = softSeconds * 1000;
+  }
+}

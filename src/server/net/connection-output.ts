@@ -1,0 +1,141 @@
+/** The unsent output of a client (in the outbox, in the kernel's queue, pending pushes), and the limits on it. */
+import type { Socket } from 'node:net';
+import type { Session } from '../../engine/api/session.ts';
+import { COUNTER } from '../../engine/stats/server-counters.ts';
+import type { Host } from '../../env/host.ts';
+import { outputLimitError } from '../../features/raft/proxy/link-protocol.ts';
+import { LINK_STATE } from '../../features/raft/relayed.ts';
+import {
+  type ConnectionLimits,
+  MAX_ANONYMOUS_OUTPUT_BYTES,
+  OUTPUT_CLASS,
+  type OutputLimit,
+} from './connection-limits.ts';
+import { LocalSocket, type OutputWriter } from './local-socket.ts';
+import type { HeldOutput, OutputSink } from './outbox.ts';
+import { PendingPushes } from './pending-pushes.ts';
+import { isEncrypted } from './socket-adoption.ts';
+import { SocketWriter } from './socket-writer.ts';
+import { TlsWriter } from './tls-writer.ts';
+
+const NO_LIMIT: OutputLimit = { hardBytes: Number.POSITIVE_INFINITY, softBytes: Number.POSITIVE_INFINITY, softMs: 0 };
+
+export interface OutputOwner {
+  readonly session: Session;
+  /** The client has never been allowed to run commands. */
+  readonly isAnonymous: boolean;
+  /** Output has left the outbox or the kernel's queue. Must not write into the reply buffer. */
+  onOutputSent(): void;
+  close(): void;
+}
+
+export interface OutputThread {
+  readonly host: Pick<Host, 'guard'>;
+  readonly counters: Float64Array;
+  readonly limits: ConnectionLimits;
+}
+
+export class ConnectionOutput implements OutputSink {
+  readonly heldOutputs: HeldOutput[] = [];
+  owedBytes = 0;
+  closed = false;
+  readonly pushes = new PendingPushes();
+  private readonly owner: OutputOwner;
+  private readonly writer: OutputWriter;
+  private readonly counters: Float64Array;
+  private readonly limits: ConnectionLimits;
+  /** Monotonic ms; 0: the output is within the soft limit. */
+  private overSoftSinceMs = 0;
+  private lastUnsentBytes = 0;
+
+  constructor(socket: Socket | LocalSocket, owner: OutputOwner, thread: OutputThread) {
+    const { host, counters, limits } = thread;
+    this.owner = owner;
+    this.writer = writerFor(
+      socket,
+      host.guard(() => this.released(), undefined),
+    );
+    this.counters = counters;
+    this.limits = limits;
+  }
+
+  /** All output that the kernel has not taken. */
+  get bytes(): number {
+    return this.writer.pendingBytes + this.owedBytes + this.pushes.bytes;
+  }
+
+  /** Written to the socket, but not taken by the kernel: the client does not read. */
+  get pendingBytes(): number {
+    return this.writer.pendingBytes;
+  }
+
+  private get limit(): OutputLimit {
+    const { isSubscriber, feed } = this.owner.session;
+    // the output of a replica waits in the stream, where its feed checks the limit
+    if (feed !== null) return NO_LIMIT;
+    return this.limits.output[isSubscriber ? OUTPUT_CLASS.pubsub : OUTPUT_CLASS.normal];
+  }
+
+  /** Output that may be added before the hard limit closes the client; may be negative. */
+  hardRoom(): number {
+    const { hardBytes } = this.limit;
+    const { replyBytes } = this.limits;
+    if (this.owner.isAnonymous) return Math.min(hardBytes, MAX_ANONYMOUS_OUTPUT_BYTES) - this.bytes;
+    if (hardBytes === Number.POSITIVE_INFINITY) return replyBytes - this.bytes;
+    return Math.min(hardBytes - this.bytes, replyBytes);
+  }
+
+  /** True if the output has been over the soft limit for too long. */
+  exceedsSoftLimit(nowMs: number): boolean {
+    const { softBytes, softMs } = this.limit;
+    if (this.bytes <= softBytes) this.overSoftSinceMs = 0;
+    else if (this.overSoftSinceMs === 0) this.overSoftSinceMs = nowMs;
+    else return nowMs - this.overSoftSinceMs > softMs;
+    return false;
+  }
+
+  /** True if the kernel's queue has changed since the last call. */
+  hasMoved(): boolean {
+    const last = this.lastUnsentBytes;
+    return last !== (this.lastUnsentBytes = this.writer.unsentBytes);
+  }
+
+  /** Tells a member whose client this connection stands for that the limit is exceeded. The line cannot overtake unsent output. */
+  reportLimitToMember(): void {
+    const { linkState, linkNonce } = this.owner.session;
+    if (linkState === LINK_STATE.none || this.bytes > 0 || this.closed) return;
+    const line = Buffer.from(`-${outputLimitError(linkNonce)}\r\n`);
+    this.send(line, 0, line.length);
+  }
+
+  send(buf: Buffer, start: number, end: number): boolean {
+    this.counters[COUNTER.netOutputBytes] += end - start;
+    this.counters[COUNTER.writesProcessed]++;
+    return this.writer.write(buf, start, end);
+  }
+
+  released(): void {
+    this.owner.onOutputSent();
+  }
+
+  close(): void {
+    this.owner.close();
+  }
+
+  /** Called every second. */
+  sweep(): void {
+    this.writer.sweep();
+  }
+
+  /** Closes the socket, which has sent all output. */
+  end(): void {
+    this.writer.end();
+  }
+}
+
+/** `onDrain` is called when the other side has taken all pending bytes. */
+function writerFor(socket: Socket | LocalSocket, onDrain: () => void): OutputWriter {
+  if (!(socket instanceof LocalSocket)) return new (isEncrypted(socket) ? TlsWriter : SocketWriter)(socket, onDrain);
+  socket.onDrain = onDrain;
+  return socket;
+}

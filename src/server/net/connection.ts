@@ -1,0 +1,689 @@
+/**
+ * One client connection: parses its input, runs its commands through the dispatcher, gives the replies to the outbox.
+ *
+ *   read buffer ──► onBytes ──► run ──► runCommands ──► endBatch ──► outbox ──► socket
+ *                      │         │                         │
+ *                      ▼         ▼                         ▼
+ *                  UnparsedInput: partial frame, or commands that must wait ──► resume ──► run
+ *
+ * Input is parsed in the worker's read buffer. Only what cannot run yet is copied (rule "waiting clients own their input").
+ *
+ * A batch ends after BATCH_OUTPUT_BYTES of replies or BATCH_MS, and continues in a later event loop iteration. No command runs while one is
+ * parked, or while the client is throttled because it has much unsent output (`isPaused`).
+ *
+ * Many clients send a whole pipeline before they read the first reply. So a paused connection still reads input whenever the client may
+ * have to finish sending first (`acceptsInput`), up to client-query-buffer-limit.
+ *
+ * A connection that is to move to another worker pauses as soon as it is neutral, and leaves when its output has left (`isLeaving`).
+ *
+ * Invariant 1: beyond OUTPUT_PAUSE_BYTES, commands add no more output than there is unparsed input, plus BATCH_OUTPUT_BYTES and one reply.
+ * Invariant 2: something always resumes a paused connection: the reply of the parked command, more input, or output that leaves the
+ *   outbox or the kernel's queue. With a backlog alone, `resume` is scheduled.
+ */
+
+import type { Socket } from 'node:net';
+import type { Peer, Session } from '../../engine/api/session.ts';
+import { ANSWERED } from '../../engine/dispatch/command-replies.ts';
+import type { CommandTiming } from '../../engine/dispatch/command-timing.ts';
+import { type Dispatcher, LATER } from '../../engine/dispatch/dispatcher.ts';
+import type { Executor } from '../../engine/dispatch/executor.ts';
+import type { PipelineReader } from '../../engine/dispatch/pipeline-reader.ts';
+import type { PushHub } from '../../engine/pubsub/push-hub.ts';
+import type { SharedPushes } from '../../engine/pubsub/push-listener.ts';
+import type { ClientRecords } from '../../engine/stats/client-records.ts';
+import { COUNTER } from '../../engine/stats/server-counters.ts';
+import type { Host } from '../../env/host.ts';
+import { Args } from '../../resp/args.ts';
+import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import { NEED_MORE, PROTOCOL_ERROR, RequestReader } from '../../resp/request-reader.ts';
+import type { ClientMemory } from './client-memory.ts';
+import { noteReply, noteRequest } from './command-sizes.ts';
+import { type ConnectionLimits, MAX_ANONYMOUS_INPUT_BYTES, MAX_CLIENT_ARGUMENTS } from './connection-limits.ts';
+import { ConnectionOutput, type OutputOwner } from './connection-output.ts';
+import type { InputBuffers } from './input-buffers.ts';
+import { LocalSocket } from './local-socket.ts';
+import type { Outbox } from './outbox.ts';
+import { readNow } from './socket-adoption.ts';
+import { UnparsedInput } from './unparsed-input.ts';
+
+/** Commands between two readings of the clock within a batch (rule "time per shard"). */
+const COMMANDS_PER_CLOCK = 64;
+const OUTPUT_PAUSE_BYTES = 1 << 20;
+const BATCH_OUTPUT_BYTES = 1 << 20;
+const BATCH_MS = 4;
+
+/** The destination of a connection that does not move. */
+const STAYS = -2;
+
+const NO_ARGS = new Args(0);
+
+/** What the connections of a worker share. */
+export interface ConnectionThread {
+  readonly host: Pick<Host, 'soon' | 'guard'>;
+  readonly dispatcher: Dispatcher;
+  readonly outbox: Outbox;
+  readonly executor: Pick<Executor, 'batch'>;
+  readonly pushes: PushHub;
+  readonly reply: ReplyWriter;
+  readonly pipeline: PipelineReader;
+  readonly counters: Float64Array;
+  readonly limits: ConnectionLimits;
+  readonly inputs: InputBuffers;
+  readonly clientRecords: ClientRecords;
+  readonly clientMemory: ClientMemory;
+  readonly timing: Pick<CommandTiming, 'openSegment' | 'closeSegment'>;
+  readonly loadMeter: { noteBatch(connection: Connection, ms: number): void };
+  /** Sends a connection to worker `to`, with its unparsed input. Called instead of `forget`. */
+  sendAway(session: Session, socket: Socket, input: Uint8Array, to: number): void;
+  /** Starts a batch: returns monotonic ms, and brings `limits` up to date. */
+  readClock(): number;
+  /** Called once when the connection has closed. */
+  forget(session: Session): void;
+  /** Logs the client's line of CLIENT LIST between two texts. */
+  logClosing(session: Session, before: string, after: string): void;
+}
+
+export class Connection implements Peer, OutputOwner {
+  readonly session: Session;
+  private readonly socket: Socket | LocalSocket;
+  private readonly thread: ConnectionThread;
+  private readonly reader = new RequestReader(MAX_CLIENT_ARGUMENTS);
+  private readonly input: UnparsedInput;
+  readonly output: ConnectionOutput;
+  /** The connection closes when its output has left. */
+  private ending = false;
+  /** The client will send nothing more. */
+  private inputEnded = false;
+  private resuming = false;
+  private resumeScheduled = false;
+  /** More than OUTPUT_PAUSE_BYTES of output are not sent yet. */
+  private draining = false;
+  /** The unparsed input may begin with a whole command. */
+  private hasBacklog = false;
+  /** Size of the parked command's arguments. */
+  private parkedBytes = 0;
+  /** CLIENT LIST shows buffers that are not empty. */
+  private showsSizes = false;
+  /** Steady ms. */
+  private batchBeganMs = 0;
+  /** The last command; its arguments are valid until the batch ends. */
+  private lastArgs = NO_ARGS;
+  /** Its kind of socket cannot move to another thread. */
+  readonly isFixed: boolean;
+  /** The worker that it is to move to. */
+  private destination = STAYS;
+  private hasLoggedIn = false;
+
+  constructor(socket: Socket | LocalSocket, session: Session, thread: ConnectionThread, isFixed: boolean) {
+    this.isFixed = isFixed;
+    this.socket = socket;
+    this.input = new UnparsedInput(thread.inputs);
+    this.output = new ConnectionOutput(socket, this, thread);
+    this.session = session;
+    this.thread = thread;
+    session.peer = this;
+  }
+
+  /** RESET does not make a client anonymous again, because it may still have long replies to read. */
+  get isAnonymous(): boolean {
+    return !(this.hasLoggedIn ||= this.session.authenticated || this.session.server.users.isOpen);
+  }
+
+  // ---- input
+
+  /** Takes bytes of the read buffer. False: the socket must not be read until it is resumed. */
+  onBytes(buf: Buffer, start: number, end: number): boolean {
+    const { counters } = this.thread;
+    counters[COUNTER.netInputBytes] += end - start;
+    counters[COUNTER.readsProcessed]++;
+    if (this.ending || this.closed) return false;
+    const { input } = this;
+    if (this.isPaused) {
+      this.append(buf, start, end);
+      this.hasBacklog = true;
+      // a client that sends is not idle
+      this.session.nowMs = this.thread.readClock();
+      this.noteSizes();
+      if (!this.isPaused) this.runInput();
+      else if (this.isLeaving) this.scheduleResume();
+    } else if (input.buf === null) this.run(buf, start, end);
+    else if (this.completesFrame(start, end)) this.run(buf, input.moveInFrontOf(buf, start), end);
+    else {
+      this.append(buf, start, end);
+      this.runInput();
+    }
+    this.endIfDone();
+    return this.acceptsInput;
+  }
+
+  /** True if buf[start, end) may complete the partial frame, and the start of the frame fits before them. */
+  private completesFrame(start: number, end: number): boolean {
+    const { bytes } = this.input;
+    return bytes <= start && bytes + end - start >= this.reader.needBytes;
+  }
+
+  /** No command may run now. */
+  private get isPaused(): boolean {
+    return this.session.parked || this.isThrottled || this.ending || this.closed || this.isLeaving;
+  }
+
+  /**
+   * Commands wait because much output is not sent yet. They run nevertheless if the client does not read and has sent more than this
+   * output: then their replies take no more memory than their input would. The input may use half of client-query-buffer-limit for this;
+   * the other half is for a frame that is not complete.
+   */
+  private get isThrottled(): boolean {
+    if (!this.draining) return false;
+    const { bytes, pendingBytes } = this.output;
+    return pendingBytes === 0 || this.input.bytes <= Math.min(bytes, this.thread.limits.queryBytes / 2);
+  }
+
+  /**
+   * The socket is read, even if no command can run. That is necessary where the client may have to send more before anything else happens:
+   * while it does not read its output, and while its command blocks, for another connection of the same program may have to unblock it.
+   * Also, a blocked client that disconnects must be noticed, or it would be served an element that is then lost. All other pauses end by
+   * themselves.
+   */
+  private get acceptsInput(): boolean {
+    if (this.ending || this.closed) return false;
+    const { isBlocked, parked, relayed } = this.session;
+    if (isBlocked) return true;
+    // the leader's replies wait for the client to read
+    if (parked) return relayed !== null && this.output.pendingBytes > 0;
+    return this.isThrottled ? this.output.pendingBytes > 0 : !this.hasBacklog;
+  }
+
+  /** Keeps the rest of a batch. */
+  private keep(buf: Buffer, start: number, end: number): void {
+    this.input.keep(buf, start, end, this.frameBytes, this.hasBacklog);
+    this.checkInput(0);
+  }
+
+  private append(buf: Buffer, start: number, end: number): void {
+    this.checkInput(end - start);
+    if (!this.closed) this.input.append(buf, start, end, this.frameBytes);
+  }
+
+  /** Length of the partial frame, as far as it is known and allowed. */
+  private get frameBytes(): number {
+    return Math.min(this.reader.needBytes, this.thread.limits.queryBytes);
+  }
+
+  /** Closes the connection if `more` bytes would exceed client-query-buffer-limit. */
+  private checkInput(more: number): void {
+    const maxBytes = this.isAnonymous ? MAX_ANONYMOUS_INPUT_BYTES : this.thread.limits.queryBytes;
+    if (this.input.bytes + more + this.parkedBytes > maxBytes) this.closeOverInput();
+  }
+
+  // ---- commands
+
+  private runInput(): void {
+    const { buf, start, end } = this.input;
+    if (buf !== null) this.run(buf, start, end);
+  }
+
+  /** Runs a batch: the commands of buf[pos, end). Keeps what is left over. */
+  private run(buf: Buffer, pos: number, end: number): void {
+    const { thread, session } = this;
+    // earlier pushes leave before the replies of these commands
+    if (session.isSubscriber || session.tracking !== null) thread.pushes.catchUp();
+    if (this.closed) return;
+    const start = thread.reply.pos;
+    session.nowMs = thread.readClock();
+    this.hasBacklog = false;
+    this.batchBeganMs = thread.timing.openSegment(thread.counters[COUNTER.commandsProcessed]);
+    const pipeline = thread.pipeline.take();
+    const next = this.runCommands(buf, pos, end, pipeline);
+    thread.reply.most = Number.POSITIVE_INFINITY;
+    pipeline.release();
+    thread.loadMeter.noteBatch(this, this.closeSegment(next === end) - this.batchBeganMs);
+    thread.clientRecords.touch(session.record, session.nowMs, session.lastCommand, session.db);
+    if (next < end) this.keep(buf, next, end);
+    else if (buf === this.input.buf) this.input.drop();
+    // commands queued by MULTI count as input
+    if (session.multi !== null && session.multi.bytes + this.input.bytes > thread.limits.queryBytes)
+      this.closeOverInput();
+    this.endBatch(start);
+    thread.dispatcher.publish();
+  }
+
+  /** The hot loop: parses and dispatches until the input is used up or the batch must end. Returns where the rest begins. */
+  private runCommands(buf: Buffer, pos: number, end: number, pipeline: PipelineReader): number {
+    const { thread, session, reader } = this;
+    const { dispatcher, reply, limits } = thread;
+    const open = session.server.users.isOpen;
+    const { isAnonymous } = this;
+    const room = this.output.hardRoom();
+    let endsAt = reply.pos + Math.min(BATCH_OUTPUT_BYTES, room);
+    // only beyond this output can a reply be large enough for COMMANDLOG
+    let stopAt = Math.min(endsAt, reply.pos + limits.loggedReplyBytes - 1);
+    reply.most = reply.pos + room;
+    let untilClock = COMMANDS_PER_CLOCK;
+    reader.maxBulkBytes = limits.bulkBytes;
+    reader.authenticated = open || session.authenticated;
+    reply.resp = session.resp;
+    while (pos < end) {
+      const next = pipeline.read(reader, buf, pos, end, session.db);
+      if (next < 0) {
+        if (next === PROTOCOL_ERROR) this.protocolError();
+        return next === NEED_MORE ? pos : end;
+      }
+      if (pipeline.ends[pipeline.count - 1] - pos >= limits.loggedRequestBytes) noteRequest(session, pipeline, pos);
+      for (let i = 0; i < pipeline.count; i++) {
+        if (untilClock <= 0) {
+          if (this.nextSegment()) endsAt = stopAt = -1;
+          untilClock = COMMANDS_PER_CLOCK;
+        }
+        const replyAt = reply.pos;
+        const ran = i + 1 < pipeline.count ? dispatcher.pipelineBatch.run(session, pipeline, i, stopAt) : 0;
+        if (ran > 1) i += ran - 1;
+        const args = pipeline.args[i];
+        pos = pipeline.ends[i];
+        if (args.count === 0) continue;
+        untilClock -= ran === 0 ? 1 : ran;
+        this.lastArgs = args;
+        if (ran === 0 && dispatcher.dispatchCommand(session, pipeline.commands[i], args) !== ANSWERED) {
+          this.parkedBytes = args.ends[args.count - 1] - args.starts[0];
+          return pos;
+        }
+        if (session.tracking !== null && thread.pushes.log.hasNews()) {
+          this.takeInvalidations();
+          if (this.closed) return end;
+        }
+        if (session.closeAfterReply) {
+          this.ending = true;
+          return end;
+        }
+        if (reply.pos > stopAt) {
+          noteReply(session, pipeline, i, reply.pos - (ran === 0 ? replyAt : dispatcher.pipelineBatch.lastReplyAt));
+          if (reply.pos > endsAt) {
+            this.hasBacklog = pos < end;
+            return pos;
+          }
+          stopAt = Math.min(endsAt, reply.pos + limits.loggedReplyBytes - 1);
+        }
+      }
+      reader.authenticated = open || session.authenticated;
+      // After a login the rest of the batch has the limits of a user.
+      if (isAnonymous && !this.isAnonymous) return this.runCommands(buf, pos, end, pipeline);
+    }
+    return pos;
+  }
+
+  /** Reads the clock within a batch. True: the batch has run for BATCH_MS. */
+  private nextSegment(): boolean {
+    const { thread } = this;
+    this.session.nowMs = thread.readClock();
+    this.closeSegment(false);
+    return thread.timing.openSegment(thread.counters[COUNTER.commandsProcessed]) - this.batchBeganMs > BATCH_MS;
+  }
+
+  /** See CommandTiming. `hasArgs`: the arguments of the last command are still valid. */
+  private closeSegment(hasArgs: boolean): number {
+    const { thread, session } = this;
+    const command = hasArgs ? session.lastCommand : -1;
+    return thread.timing.closeSegment(thread.counters[COUNTER.commandsProcessed], command, this.lastArgs, session);
+  }
+
+  private protocolError(): void {
+    this.thread.counters[COUNTER.protocolErrors]++;
+    const error = `ERR ${this.reader.error}`;
+    if (this.session.relayed?.isBusy) this.session.relayed.failLast(error);
+    else this.thread.reply.error(error);
+    this.ending = true;
+  }
+
+  /**
+   * Called while a slow script of another client runs on this thread: reads the socket, and sends the replies at once. A command that has
+   * to wait for the end of the script is kept, with all input after it.
+   */
+  serveInScript(buf: Buffer, args: Args): void {
+    const { session, thread, output, socket } = this;
+    if (socket instanceof LocalSocket) return;
+    // it cannot leave before the script ends, and may bring SCRIPT KILL
+    if (this.isLeaving) this.moveTo(STAYS);
+    const isIdle = !this.isPaused && !this.hasBacklog && this.input.buf === null && output.bytes === 0;
+    if (!isIdle || session.isExecuting || this.inputEnded || session.relayed?.isBusy) return;
+    const end = readNow(socket, buf);
+    if (end === 0) return;
+    thread.counters[COUNTER.netInputBytes] += end;
+    let pos = 0;
+    const answer = thread.reply.writeAside(output.hardRoom(), () => {
+      pos = this.runInScript(buf, end, args);
+    });
+    if (answer === null) return this.closeOverOutput();
+    if (answer.length > 0) output.send(answer, 0, answer.length);
+    if (this.ending) return this.endIfDone();
+    if (pos === end || this.closed) return;
+    this.keep(buf, pos, end);
+    this.hasBacklog = true;
+    this.scheduleResume();
+  }
+
+  /** Runs the commands of buf[0, end) that need not wait for the script. Returns where the rest begins. */
+  private runInScript(buf: Buffer, end: number, args: Args): number {
+    const { session, thread, reader } = this;
+    reader.maxBulkBytes = thread.limits.bulkBytes;
+    let pos = 0;
+    for (let waits = false; pos < end && !waits; ) {
+      reader.authenticated = session.server.users.isOpen || session.authenticated;
+      thread.reply.resp = session.resp;
+      const next = reader.read(buf, pos, end, args);
+      if (next === PROTOCOL_ERROR) this.protocolError();
+      if (next < 0) break;
+      const outcome = args.count === 0 ? ANSWERED : thread.dispatcher.dispatchInScript(session, args);
+      if (outcome !== LATER) pos = next;
+      if (session.closeAfterReply) this.ending = true;
+      waits = outcome !== ANSWERED || this.ending;
+    }
+    return pos;
+  }
+
+  // ---- output
+
+  /** Ends a batch whose output begins at `start` of the reply buffer. `isLate`: see Outbox.endBatch. */
+  private endBatch(start: number, isLate = false): void {
+    const { reply, outbox, pushes } = this.thread;
+    const made = reply.pos - start;
+    if (reply.isCut || (made > 0 && made > this.output.hardRoom())) {
+      reply.rewind(start);
+      this.closeOverOutput();
+    }
+    // other clients may cache the same keys: their invalidations leave before this reply
+    const pushesFirst = this.session.tracking !== null && pushes.isGathered;
+    outbox.endBatch(this.output, start, isLate, pushesFirst ? pushes : null);
+    this.noteOutput();
+    // MULTI, WATCH and subscriptions use memory, too
+    this.thread.clientMemory.enforce(this.session.nowMs);
+    if (this.hasBacklog || this.isLeaving) this.scheduleResume();
+  }
+
+  /** Called after the amount of output has changed. */
+  private noteOutput(): void {
+    const { bytes } = this.output;
+    if (bytes > OUTPUT_PAUSE_BYTES) this.draining = true;
+    if (this.draining && this.session.relayed !== null && this.acceptsInput) this.socket.resume();
+    if (this.output.exceedsSoftLimit(this.session.nowMs)) this.closeOverOutput();
+    if (bytes > 0 || this.input.buf !== null || this.parkedBytes > 0 || this.showsSizes) this.noteSizes();
+  }
+
+  /** Shows the sizes of the buffers in CLIENT LIST. */
+  private noteSizes(): void {
+    if (this.closed) return;
+    const { bytes: queryBytes, freeBytes: queryFreeBytes } = this.input;
+    const { bytes: outputBytes } = this.output;
+    const sizes = { queryBytes, queryFreeBytes, argumentBytes: this.parkedBytes, outputBytes };
+    this.thread.clientRecords.buffers(this.session.record, sizes, this.isAnonymous);
+    this.showsSizes = queryBytes + queryFreeBytes + this.parkedBytes + outputBytes > 0;
+    this.thread.clientMemory.enforce(this.session.nowMs);
+  }
+
+  // ---- Peer
+
+  complete(answer: Buffer): void {
+    if (this.closed) return;
+    const { session } = this;
+    const { spliced } = session;
+    const replyBytes = spliced === null ? answer : spliced.fill(answer);
+    if (replyBytes === null) return;
+    session.spliced = null;
+    const { reply } = this.thread;
+    const start = reply.pos;
+    spliced?.show(start);
+    reply.raw(replyBytes, 0, replyBytes.length);
+    session.parked = false;
+    this.parkedBytes = 0;
+    if (session.closeAfterReply) this.ending = true;
+    const tracks = session.tracking !== null;
+    if (tracks) this.takeInvalidations();
+    else this.takePushes();
+    this.endBatch(start, !tracks);
+    this.resume();
+  }
+
+  passOn(buf: Buffer, start: number, end: number): void {
+    const { reply } = this.thread;
+    const at = reply.pos;
+    this.session.nowMs = this.thread.readClock();
+    reply.raw(buf, start, end);
+    this.endBatch(at);
+  }
+
+  waits(): void {
+    this.endIfDone();
+    // pushes waited for the command's reply, which may now take long
+    this.flushPushes();
+    if (this.acceptsInput) this.socket.resume();
+  }
+
+  push(bytes: Buffer, start: number, end: number, shard: number): void {
+    if (this.closed || this.ending) return;
+    if (end - start > this.output.hardRoom()) this.closeOverOutput();
+    else this.output.pushes.add(bytes, start, end, shard);
+  }
+
+  pushShared(pushes: SharedPushes, start: number, end: number): void {
+    if (this.closed || this.ending) return;
+    if (end - start > this.output.hardRoom()) this.closeOverOutput();
+    else this.output.pushes.addShared(pushes, start, end);
+  }
+
+  flushPushes(): void {
+    const { pushes } = this.output;
+    // the pending reply may contain the old value of an invalidated key, so it leaves first (rule "durable before visible")
+    if (this.session.parked && !this.session.waitsUnserved) return pushes.copyShared();
+    const { shared, sharedStart, bytes } = pushes;
+    if (this.closed || bytes === 0) return;
+    this.session.nowMs = this.thread.readClock();
+    if (shared === null) {
+      const start = this.thread.reply.pos;
+      this.takePushes();
+      this.endBatch(start);
+      return;
+    }
+    pushes.clear();
+    this.thread.outbox.endShared(this.output, shared, sharedStart, sharedStart + bytes);
+    this.noteOutput();
+    if (this.hasBacklog) this.scheduleResume();
+  }
+
+  private takePushes(): void {
+    this.output.pushes.moveTo(this.thread.reply, this.thread.executor.batch);
+  }
+
+  /**
+   * Client-side caching: puts the latest invalidations after the last reply. So they leave with the first reply that can show the change,
+   * no matter which client made it. Before the reply, they might overtake a value that the same command has read.
+   */
+  private takeInvalidations(): void {
+    this.thread.pushes.gather();
+    this.takePushes();
+  }
+
+  stream(buf: Buffer, start: number, end: number): boolean {
+    return this.closed || this.output.send(buf, start, end);
+  }
+
+  get unsentBytes(): number {
+    return this.output.bytes;
+  }
+
+  get outputRoom(): number {
+    return this.output.hardRoom();
+  }
+
+  // ---- pause and resume
+
+  /** Runs the unparsed input, then reads the socket again. */
+  private resume(): void {
+    if (this.resuming || this.closed) return;
+    this.resuming = true;
+    if (!this.isPaused) this.runInput();
+    this.resuming = false;
+    if (this.closed) return;
+    this.endIfDone();
+    if (this.acceptsInput) this.socket.resume();
+  }
+
+  onOutputSent(): void {
+    if (this.closed) return;
+    this.session.feed?.continue();
+    this.session.relayed?.onOutputSent();
+    this.noteOutput();
+    if (this.ending) return this.endAfterOutput();
+    if (this.destination !== STAYS) this.scheduleResume();
+    if (this.closed || !this.draining) return;
+    // a client that reads is not idle
+    this.session.nowMs = this.thread.readClock();
+    if (this.output.bytes <= OUTPUT_PAUSE_BYTES) this.draining = false;
+    // not now: the caller has output of other connections to send
+    this.scheduleResume();
+  }
+
+  private scheduleResume(): void {
+    if (this.resumeScheduled) return;
+    this.resumeScheduled = true;
+    this.thread.host.soon(this.resumeNextIteration);
+  }
+
+  /** An immediate that is set while sockets are read runs before the other sockets are read. So this waits for a second one. */
+  private readonly resumeNextIteration = (): void => {
+    this.thread.host.soon(this.resumeNow);
+  };
+
+  private readonly resumeNow = (): void => {
+    this.resumeScheduled = false;
+    if (this.isLeaving && this.output.bytes === 0) this.leave();
+    this.resume();
+  };
+
+  // ---- moving to another worker
+
+  /** It can move now, or when its command or transaction has ended. */
+  get canMove(): boolean {
+    const { session } = this;
+    return (
+      !this.isFixed && !this.closed && !session.isBoundToWorker && !this.thread.clientRecords.isPinned(session.record)
+    );
+  }
+
+  /** Moves as soon as it is neutral. */
+  moveTo(worker: number): void {
+    if (!this.canMove) return;
+    this.destination = worker;
+    this.scheduleResume();
+  }
+
+  /** It waits only for its replies to leave the outbox. A client that does not read them may have to send more first, so it does not pause. */
+  private get isLeaving(): boolean {
+    if (this.destination === STAYS || !this.session.isNeutral) return false;
+    const hasPartialFrame = this.input.buf !== null && !this.hasBacklog;
+    return !hasPartialFrame && this.output.pendingBytes === 0 && !this.inputEnded && !this.ending;
+  }
+
+  private leave(): void {
+    const { destination, input, session } = this;
+    const socket = this.socket as Socket;
+    this.destination = STAYS;
+    if (!this.canMove || socket.destroyed) return;
+    const unparsed = new Uint8Array(input.buf?.subarray(input.start, input.end) ?? []);
+    input.drop();
+    this.noteSizes();
+    this.output.closed = true;
+    session.peer = null;
+    this.thread.sendAway(session, socket, unparsed, destination);
+  }
+
+  /** Takes the input that the previous worker has not run. */
+  continueWith(unparsed: Buffer): void {
+    this.append(unparsed, 0, unparsed.length);
+    this.hasBacklog = true;
+    this.scheduleResume();
+  }
+
+  // ---- end
+
+  /** The client has closed its side; its commands are still answered. */
+  onEnd(): void {
+    this.inputEnded = true;
+    this.endIfDone();
+  }
+
+  private endIfDone(): void {
+    // as in Redis, a blocked client that disconnects is not served
+    if (this.inputEnded && this.session.isBlocked) return this.close();
+    if (this.ending || (this.inputEnded && !this.session.parked && !this.hasBacklog)) this.endAfterOutput();
+  }
+
+  /** Closes as soon as the kernel has taken all output; `onOutputSent` calls this again. */
+  endAfterOutput(): void {
+    this.ending = true;
+    if (this.closed || this.owesOutput || this.output.pendingBytes > 0) return;
+    this.onClose();
+    this.output.end();
+  }
+
+  /** Closes now, without sending the rest of the output. */
+  close(): void {
+    // first: when the client sees the end, CLIENT LIST does not show it
+    this.onClose();
+    this.socket.destroy();
+  }
+
+  /** See WorkerClients.dropAll. */
+  drop(): void {
+    this.socket.destroy();
+  }
+
+  onClose(): void {
+    if (this.closed) return;
+    this.output.closed = true;
+    this.session.peer = null;
+    this.input.forget();
+    this.thread.forget(this.session);
+  }
+
+  /** It has no socket of its own, so the acceptor does not count it. */
+  get isLocal(): boolean {
+    return this.socket instanceof LocalSocket;
+  }
+
+  private get closed(): boolean {
+    return this.output.closed;
+  }
+
+  /** Output waits in the outbox, or will come from the leader. */
+  get owesOutput(): boolean {
+    return this.output.owedBytes > 0 || this.session.relayed?.isBusy === true;
+  }
+
+  private closeOverInput(): void {
+    this.closeOverLimit(COUNTER.inputLimitDisconnections, 'Closing client that reached max query buffer length: ', '');
+  }
+
+  closeOverOutput(): void {
+    const reason = ' closed for overcoming of output buffer limits.';
+    this.output.reportLimitToMember();
+    this.closeOverLimit(COUNTER.outputLimitDisconnections, 'Client ', reason);
+  }
+
+  private closeOverLimit(counter: number, before: string, after: string): void {
+    if (this.closed) return;
+    this.noteSizes();
+    this.thread.counters[counter]++;
+    this.thread.logClosing(this.session, before, after);
+    this.close();
+  }
+
+  /** Periodic: closes an idle or slow client, and updates CLIENT LIST. `timeoutSeconds`: the setting `timeout`. */
+  sweep(nowMs: number, timeoutSeconds: number): void {
+    const { session, output } = this;
+    output.sweep();
+    // a client that takes its output is not idle, however slow it is
+    if (output.hasMoved()) session.nowMs = Math.max(session.nowMs, nowMs);
+    if (timeoutSeconds > 0 && session.mayTimeOut && nowMs - session.nowMs > timeoutSeconds * 1000) return this.close();
+    // the settings may have changed
+    if (output.hardRoom() < 0 || output.exceedsSoftLimit(nowMs)) this.closeOverOutput();
+    this.noteSizes();
+  }
+}

@@ -1,0 +1,117 @@
+/** Listening sockets: TCP on the acceptor, the Unix socket on a worker. */
+import { chmodSync } from 'node:fs';
+import net from 'node:net';
+import { systemClock } from '../../env/clock.ts';
+import { errnoText } from '../../env/files.ts';
+
+/** Gets each new connection, paused and unread. */
+type Accept = (socket: net.Socket) => void;
+type Warn = (text: string) => void;
+
+export interface ListenOptions {
+  /** The setting `bind`: an address that begins with '-' may fail. */
+  bind: readonly string[];
+  /** 0: a free one, the same for all addresses. */
+  port: number;
+  backlog: number;
+  /** 0: off. */
+  keepAliveSeconds: number;
+}
+
+/** Throws the first failure. */
+export async function listenTcp(options: ListenOptions, accept: Accept, warn: Warn): Promise<net.Server[]> {
+  const { backlog, keepAliveSeconds } = options;
+  let { port } = options;
+  const servers: net.Server[] = [];
+  for (const address of options.bind) {
+    const optional = address.startsWith('-');
+    const name = optional ? address.slice(1) : address;
+    const host = name === '*' ? '0.0.0.0' : name === '::*' ? '::' : name;
+    const server = net.createServer(
+      {
+        pauseOnConnect: true,
+        noDelay: true,
+        allowHalfOpen: true,
+        keepAlive: keepAliveSeconds > 0,
+        keepAliveInitialDelay: keepAliveSeconds * 1000,
+      },
+      accept,
+    );
+    try {
+      // `*` and `::*` listen side by side
+      await listen(server, () => server.listen({ host, port, backlog, ipv6Only: host.includes(':') }), warn);
+      servers.push(server);
+      ({ port } = server.address() as net.AddressInfo);
+    } catch (error) {
+      const code = (error as NodeJS.ErrnoException).code ?? '';
+      if (optional && (code === 'EADDRNOTAVAIL' || code === 'EAFNOSUPPORT')) continue;
+      for (const server of servers) server.close();
+      throw error;
+    }
+  }
+  return servers;
+}
+
+/** For workers: connections of Unix sockets cannot be transferred to another thread. `mode` 0: that of the umask. */
+export async function listenUnix(path: string, mode: number, accept: Accept, warn: Warn): Promise<net.Server> {
+  const server = net.createServer({ pauseOnConnect: true, allowHalfOpen: true }, accept);
+  await listen(server, () => (mode === 0 ? server.listen({ path }) : listenWithMode(server, path, mode)), warn);
+  return server;
+}
+
+interface SocketHandle {
+  close(): void;
+}
+
+/** Node's cluster module binds and listens in two steps with these members. The first one returns a negative error number if it fails. */
+interface NetInternals {
+  _createServerHandle(path: string, port: -1, addressType: -1): SocketHandle | number;
+}
+interface ServerInternals {
+  _handle: SocketHandle;
+  _listen2(path: string, port: -1, addressType: -1): void;
+}
+
+/**
+ * Sets the mode of the socket's file between bind and listen: whoever connected before the mode is set would stay connected. Node has no
+ * public call that binds without listening, and a worker cannot change the umask.
+ */
+function listenWithMode(server: net.Server, path: string, mode: number): void {
+  const handle = (net as unknown as NetInternals)._createServerHandle(path, -1, -1);
+  if (typeof handle === 'number') throw new Error(`bind: ${errnoText(handle)}`);
+  try {
+    chmodSync(path, mode);
+  } catch (error) {
+    handle.close();
+    throw error;
+  }
+  const internals = server as unknown as ServerInternals;
+  internals._handle = handle;
+  internals._listen2(path, -1, -1);
+}
+
+/** Calls `begin`, and resolves when `server` listens. */
+function listen(server: net.Server, begin: () => void, warn: Warn): Promise<void> {
+  return new Promise((resolve, reject) => {
+    server.once('error', reject);
+    server.once('listening', () => {
+      server.off('error', reject);
+      logAcceptErrors(server, warn);
+      resolve();
+    });
+    begin();
+  });
+}
+
+const ACCEPT_ERRORS_EVERY_MS = 1000;
+
+/** Logs at most one error a second. The socket continues to listen after an error, for instance when no file descriptors are left. */
+function logAcceptErrors(server: net.Server, warn: Warn): void {
+  let nextMs = 0;
+  server.on('error', (error) => {
+    const now = systemClock.steadyMs();
+    if (now < nextMs) return;
+    nextMs = now + ACCEPT_ERRORS_EVERY_MS;
+    warn(`Error accepting a client connection: ${error.message}`);
+  });
+}

@@ -1,0 +1,70 @@
+/** Measures the load of a worker and of each of its connections, for the acceptor's decisions. */
+import { performance } from 'node:perf_hooks';
+import { COUNTER } from '../../engine/stats/server-counters.ts';
+import type { LoadReport } from '../threads/routing-messages.ts';
+import type { Connection } from './connection.ts';
+
+/** How often a worker reports, and the acceptor decides. */
+export const ROUND_MS = 100;
+/** The system calls of a batch, which its measured time does not include. */
+const SOCKET_MS = 0.005;
+/** A report names at most this many connections. */
+const MOST_REPORTED = 256;
+/** The share of commands that must meet a busy latch, or be forwarded, for a worker to count as contended. */
+const CONTENDED_SHARE = 0.0002;
+const LOOPBACK = /^(127\.|\[::1\]|\[::ffff:127\.)/;
+
+export class LoadMeter {
+  /** Off, it costs nothing. */
+  isOn = false;
+  private readonly counters: Float64Array;
+  /** Connections with batches since the last report. */
+  private active: Connection[] = [];
+  private last = { activeMs: 0, idleMs: 0, cpuMs: 0, commands: 0, contended: 0 };
+
+  constructor(counters: Float64Array) {
+    this.counters = counters;
+  }
+
+  noteBatch(connection: Connection, ms: number): void {
+    if (!this.isOn) return;
+    const { traffic } = connection.session;
+    if (traffic.busyMs === 0) this.active.push(connection);
+    traffic.busyMs += ms + SOCKET_MS;
+  }
+
+  /** The load since the last report. Null: no connection has run a command. */
+  report(): LoadReport | null {
+    const { active, last } = this;
+    if (active.length === 0) return null;
+    this.active = [];
+    const now = (this.last = this.totals());
+    const activeMs = now.activeMs - last.activeMs;
+    const elapsedMs = activeMs + now.idleMs - last.idleMs;
+    const busy = activeMs / elapsedMs;
+    const batchesMs = active.reduce((sum, { session }) => sum + session.traffic.busyMs, 0);
+    const movable = [];
+    let local = 0;
+    for (const connection of active) {
+      const { id, traffic, nodePort, addr } = connection.session;
+      const home = traffic.estimateHome();
+      if (movable.length < MOST_REPORTED && nodePort < 0 && connection.canMove)
+        movable.push({ id, home, load: (busy * traffic.busyMs) / batchesMs });
+      if (LOOPBACK.test(addr)) local++;
+      traffic.busyMs = 0;
+    }
+    const isContended = now.contended - last.contended > (now.commands - last.commands) * CONTENDED_SHARE;
+    return { busy, cpu: (now.cpuMs - last.cpuMs) / elapsedMs, isContended, active: active.length, local, movable };
+  }
+
+  private totals(): typeof this.last {
+    const { counters } = this;
+    const { active, idle } = performance.eventLoopUtilization();
+    const { user, system } = process.threadCpuUsage();
+    return {
+      ...{ activeMs: active, idleMs: idle, cpuMs: (user + system) / 1000 },
+      commands: counters[COUNTER.commandsProcessed],
+      contended: counters[COUNTER.latchCollisions] + counters[COUNTER.forwardedCommands],
+    };
+  }
+}

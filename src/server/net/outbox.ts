@@ -1,0 +1,518 @@
+/**
+ * Decides when replies leave. All connections of a worker write into one reply buffer.
+ *
+ *   reply buffer:  | batch of connection a | batch of connection b | … | pos
+ *
+ *   endBatch ──► staged range ──► flush: drain journals ──► socket
+ *                                              │              ▲
+ *                                              ▼              │
+ *                                   held copy, until its journal positions are durable ──► release
+ *
+ * A range stays staged until the event loop has served all clients that sent something, and until the journal bytes that the batch made or
+ * saw are in their files (rule "written before the reply"). Sending all ranges together wakes a process with many clients once; one by one,
+ * each write would wake it.
+ *
+ * Replies do not wait for a broken disk: see `mayLeave` and `answerUnsaved`.
+ *
+ * Invariant 1: the outputs of one connection leave in the order in which they were made.
+ * Invariant 2: while ranges are staged, the reply buffer is neither rewound below them nor given away.
+ */
+
+import type { CommandContext } from '../../engine/api/command-context.ts';
+import type { BatchEffects } from '../../engine/dispatch/batch-effects.ts';
+import { withErrors } from '../../engine/dispatch/written-replies.ts';
+import type { SharedPushes } from '../../engine/pubsub/push-listener.ts';
+import type { QuorumWaits } from '../../features/raft/data/quorum-waits.ts';
+import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import type { Journal } from '../../storage/journal/journal.ts';
+import type { SyncPacing } from './sync-pacing.ts';
+
+/** Where the outbox sends the output of a connection. */
+export interface OutputSink {
+  /** Writes buf[start, end) to the socket. True: the buffer may be reused. */
+  send(buf: Buffer, start: number, end: number): boolean;
+  /** Bytes of staged and held outputs. */
+  owedBytes: number;
+  /** Oldest first. */
+  readonly heldOutputs: HeldOutput[];
+  readonly closed: boolean;
+  /** Closes the connection now, without sending the rest of its output. */
+  close(): void;
+  /** Called after staged or held outputs have left, or staged ones are held. Must not write into the reply buffer. */
+  released(): void;
+}
+
+export interface HeldOutput {
+  bytes: Buffer;
+  /** Pairs of shard and journal position that must be durable before the bytes leave. */
+  stamps: number[];
+  /** The batch changed data. */
+  wrote: boolean;
+  /** Where the bytes began in the reply buffer, and which replies acknowledge a change (WrittenReplies). */
+  start: number;
+  written: Int32Array;
+  /** With Raft: the replies that show data (DataReplies). */
+  places: readonly number[];
+}
+
+/** Pushes to other connections that have not been staged. */
+export interface WaitingPushes {
+  /** Ends a batch with them for each of these connections. */
+  flush(): void;
+}
+
+/** The journals, as far as replies depend on them. */
+export interface Durability {
+  diskBroken(): boolean;
+  /** A sync has failed: durable positions never move again (rule "a failed fsync is final"). */
+  syncFailed(): boolean;
+  /** The shard has `appendfsync always`. */
+  isAlways(shard: number): boolean;
+  /** Rings this worker once when durable positions of these shards have moved (rule "register, then check again"). */
+  awaitDurable(stamps: readonly number[]): void;
+  /** Syncs on this thread, if that is fast and no other thread does it. */
+  syncHere(): void;
+}
+
+export interface OutboxParts {
+  reply: ReplyWriter;
+  batch: BatchEffects;
+  /** Has the durability rules in force. */
+  ctx: Pick<CommandContext, 'rules' | 'refreshRules'>;
+  journals: readonly Journal[];
+  durability: Durability;
+  /** Makes the error that replaces the acknowledgement of a change which is not on disk. */
+  unsaved: () => Buffer;
+  /** Runs a function in the next event loop iteration. */
+  schedule: (run: () => void) => void;
+  pacing: SyncPacing;
+  /** With Raft. */
+  quorum?: QuorumWaits | null;
+}
+
+interface Staged {
+  sink: OutputSink;
+  start: number;
+  end: number;
+  stamps: number[];
+  wrote: boolean;
+  /** Range of the batch in WrittenReplies. */
+  writtenFrom: number;
+  writtenTo: number;
+  places: readonly number[];
+}
+
+const NO_STAMPS: number[] = [];
+const NO_PLACES: readonly number[] = [];
+/** Longer outputs leave at once: copying costs more than a wake-up. */
+const LONG_OUTPUT_BYTES = 32 * 1024;
+/** More staged bytes would not fit into the processor's caches. */
+const MOST_STAGED_BYTES = 128 * 1024;
+
+export class Outbox {
+  private readonly parts: OutboxParts;
+  private readonly reply: ReplyWriter;
+  private readonly batch: BatchEffects;
+  private readonly journals: readonly Journal[];
+  private readonly durability: Durability;
+  private readonly quorum: QuorumWaits | null;
+  private readonly staged: Staged[] = [];
+  private stagedCount = 0;
+  /** Staged ranges that are sent before the others: their connections have no other staged output. */
+  private readonly firsts: Staged[] = [];
+  private firstCount = 0;
+  private scheduled = false;
+  /** The shared bytes in the reply buffer, and where they begin. */
+  private shared: SharedPushes | null = null;
+  private sharedVersion = 0;
+  private sharedAt = 0;
+  /** By shard: 1 if its journal must be drained before the staged ranges leave. */
+  private readonly drainNeeded: Uint8Array;
+  private drainsNeeded = 0;
+  /** A staged range must be durable before it leaves. */
+  private waitingStaged = false;
+  /** By shard, while another thread writes the journal: the position that must be in the file; -1: not read yet. */
+  private readonly drainTo: Float64Array;
+  /** Connections with held outputs. */
+  private readonly holders = new Set<OutputSink>();
+  private releaseScheduled = false;
+  /** Pushes are being staged that will leave before the last staged range, so that one cannot be sent yet. */
+  private isOvertaken = false;
+  /** Times the drains of `flush`, for LATENCY. */
+  watchDrain: ((drain: () => number) => number) | null = null;
+
+  constructor(parts: OutboxParts) {
+    this.parts = parts;
+    this.reply = parts.reply;
+    this.batch = parts.batch;
+    this.journals = parts.journals;
+    this.durability = parts.durability;
+    this.quorum = parts.quorum ?? null;
+    this.drainNeeded = new Uint8Array(parts.journals.length);
+    this.drainTo = new Float64Array(parts.journals.length);
+  }
+
+  // ---- staging
+
+  /**
+   * Ends a connection's batch, whose output begins at `start` of the reply buffer.
+   *
+   * `isLate`: the client has waited since an earlier event loop iteration, so its output leaves before the others. Else a BLPOP would
+   * get its element after the reply of the push. `pushes`: they leave before this output.
+   */
+  endBatch(sink: OutputSink, start: number, isLate = false, pushes: WaitingPushes | null = null): void {
+    const { batch } = this;
+    const reply = this.reply;
+    const wrote = batch.wrote;
+    const writtenFrom = batch.written.endBatch();
+    const stamps = batch.touchedCount === 0 ? NO_STAMPS : this.checkTouched(sink);
+    const places = batch.replies === null || stamps === NO_STAMPS ? NO_PLACES : batch.replies.copyPlaces();
+    batch.replies?.endBatch();
+    if (reply.pos === start) return pushes?.flush();
+    const mayLeave = pushes === null && !this.isOvertaken;
+    const free = mayLeave && this.drainsNeeded === 0 && stamps === NO_STAMPS && sink.heldOutputs.length === 0;
+    if (free && this.stagedCount + this.firstCount === 0 && reply.pos - start >= LONG_OUTPUT_BYTES) {
+      if (sink.send(reply.buf, start, reply.pos)) reply.rewind(start);
+      else reply.takeOver();
+      batch.written.clear();
+      return;
+    }
+    this.stage(sink, start, reply.pos, stamps, wrote, writtenFrom, isLate && sink.owedBytes === 0, places);
+    if (free && reply.pos > MOST_STAGED_BYTES) this.sendStaged();
+    if (pushes !== null) this.stageInFront(pushes);
+  }
+
+  /** Stages pushes before the output that was staged last. */
+  private stageInFront(pushes: WaitingPushes): void {
+    const { staged } = this;
+    const at = this.stagedCount - 1;
+    const last = staged[at];
+    this.isOvertaken = true;
+    pushes.flush();
+    this.isOvertaken = false;
+    staged.copyWithin(at, at + 1, this.stagedCount);
+    staged[this.stagedCount - 1] = last;
+  }
+
+  /**
+   * Stages a range of bytes that other connections get too; they are copied into the reply buffer once. They show no effect of a command.
+   * The last batch must have ended.
+   */
+  endShared(sink: OutputSink, pushes: SharedPushes, start: number, end: number): void {
+    const { reply } = this;
+    if (this.shared !== pushes || this.sharedVersion !== pushes.version) {
+      this.shared = pushes;
+      this.sharedVersion = pushes.version;
+      this.sharedAt = reply.pos;
+      reply.raw(pushes.buf, 0, pushes.pos);
+    }
+    this.stage(sink, this.sharedAt + start, this.sharedAt + end, NO_STAMPS, false, 0, false, NO_PLACES);
+  }
+
+  /** Notes which journals must be drained for the batch, and clears it. Returns the stamps that must be durable. */
+  private checkTouched(sink: OutputSink): number[] {
+    const { batch } = this;
+    this.parts.ctx.refreshRules();
+    let stamps = NO_STAMPS;
+    let enabled = false;
+    let mayWait = false;
+    for (let i = 0; i < batch.touchedCount; i++) {
+      const shard = batch.touched[i];
+      const journal = this.journals[shard];
+      if (!journal.enabled) continue;
+      enabled = true;
+      if (journal.undrained()) this.needDrain(shard);
+      if (!this.mustWait(shard)) continue;
+      mayWait = true;
+      const position = Math.min(batch.shown[shard], journal.head());
+      if (journal.durable() >= position) continue;
+      if (stamps === NO_STAMPS) stamps = [shard, position];
+      else stamps.push(shard, position);
+    }
+    if (this.quorum !== null) stamps = this.quorum.withTickets(stamps);
+    if (stamps !== NO_STAMPS) this.parts.pacing.noteWaiter(sink);
+    else if (mayWait && !batch.wrote) this.parts.pacing.noteReader(sink);
+    batch.clear();
+    // recovery cuts a transaction that is not in all files, and with it all records after its parts
+    if (enabled && this.journals[0].partsUndrained()) this.needAllDrained();
+    if (this.drainsNeeded > 0) this.scheduleFlush();
+    return stamps;
+  }
+
+  /** True if what the batch touched in this shard must be durable first. */
+  private mustWait(shard: number): boolean {
+    const { rules } = this.parts.ctx;
+    if (rules === null) return this.durability.isAlways(shard);
+    return this.batch.waits[shard] !== 0 && (rules.hasAlways || this.durability.isAlways(shard));
+  }
+
+  private needAllDrained(): void {
+    for (let shard = 0; shard < this.journals.length; shard++) {
+      const journal = this.journals[shard];
+      if (journal.enabled && journal.undrained()) this.needDrain(shard);
+    }
+  }
+
+  private needDrain(shard: number): void {
+    this.drainTo[shard] = -1;
+    if (this.drainNeeded[shard] !== 0) return;
+    this.drainNeeded[shard] = 1;
+    this.drainsNeeded++;
+  }
+
+  private stage(
+    sink: OutputSink,
+    start: number,
+    end: number,
+    stamps: number[],
+    wrote: boolean,
+    writtenFrom: number,
+    isFirst: boolean,
+    places: readonly number[],
+  ): void {
+    const writtenTo = this.batch.written.ended;
+    const list = isFirst ? this.firsts : this.staged;
+    const slot = isFirst ? this.firstCount++ : this.stagedCount++;
+    sink.owedBytes += end - start;
+    if (stamps !== NO_STAMPS) this.waitingStaged = true;
+    if (slot === list.length) list.push({ sink, start, end, stamps, wrote, writtenFrom, writtenTo, places });
+    else {
+      const staged = list[slot];
+      staged.sink = sink;
+      staged.start = start;
+      staged.end = end;
+      staged.stamps = stamps;
+      staged.wrote = wrote;
+      staged.writtenFrom = writtenFrom;
+      staged.writtenTo = writtenTo;
+      staged.places = places;
+    }
+    this.scheduleFlush();
+  }
+
+  // ---- flushing
+
+  private scheduleFlush(): void {
+    if (this.scheduled) return;
+    this.scheduled = true;
+    this.parts.schedule(this.flush);
+  }
+
+  /** Drains the journals that staged outputs depend on, then sends or holds the outputs. */
+  readonly flush = (): void => {
+    this.scheduled = false;
+    if (this.waitingStaged && !this.isRuled && !this.parts.pacing.leavesSync()) {
+      if (this.parts.pacing.gathersMore(this.stagedCount + this.firstCount)) return this.scheduleFlush();
+      this.durability.syncHere();
+    }
+    this.waitingStaged = false;
+    this.quorum?.announceTickets();
+    const busy = this.watchDrain === null ? this.drain() : this.watchDrain(this.drain);
+    if (busy >= 0) this.flushAfter(busy);
+    else this.sendStaged();
+  };
+
+  /** As `flush`, without a delay for more outputs. */
+  flushNow(): void {
+    this.waitingStaged = false;
+    this.flush();
+  }
+
+  /** Sends copies of staged outputs while a slow script keeps the event loop busy. The reply buffer does not change. */
+  sendInScript(): void {
+    if (this.stagedCount + this.firstCount === 0 || this.drain() >= 0) return;
+    for (let i = 0; i < this.firstCount; i++) if (!this.sendCopy(this.firsts[i])) return;
+    for (let i = 0; i < this.stagedCount; i++) if (!this.sendCopy(this.staged[i])) return;
+  }
+
+  /** False: this output has to wait, and so have the later ones. */
+  private sendCopy(one: Staged): boolean {
+    const { sink, start, end, stamps, wrote } = one;
+    if (start === end) return true;
+    if (sink.heldOutputs.length > 0 || !this.mayLeave(wrote, stamps)) return false;
+    one.end = start;
+    sink.owedBytes -= end - start;
+    if (!sink.closed) sink.send(Buffer.from(this.reply.buf.subarray(start, end)), 0, end - start);
+    return true;
+  }
+
+  /** Sends or holds the staged outputs. Their journals are drained. */
+  private sendStaged(): void {
+    const firsts = this.firstCount;
+    const count = this.stagedCount;
+    let reusable = firsts === 0 || this.sendAll(this.firsts, firsts);
+    if (!this.sendAll(this.staged, count)) reusable = false;
+    this.firstCount = this.stagedCount = 0;
+    this.batch.written.clear();
+    this.shared = null;
+    if (reusable) this.reply.rewind(0);
+    else this.reply.takeOver();
+    for (let i = 0; i < firsts; i++) this.firsts[i].sink.released();
+    for (let i = 0; i < count; i++) this.staged[i].sink.released();
+  }
+
+  /** False: a socket still needs the reply buffer. */
+  private sendAll(list: readonly Staged[], count: number): boolean {
+    const reply = this.reply;
+    let reusable = true;
+    for (let i = 0; i < count; i++) {
+      const { sink, start, end, stamps, wrote } = list[i];
+      // sent by sendInScript
+      if (start === end) continue;
+      sink.owedBytes -= end - start;
+      if (sink.closed) continue;
+      if (sink.heldOutputs.length > 0 || !this.mayLeave(wrote, stamps)) this.hold(list[i]);
+      else if (!sink.send(reply.buf, start, end)) reusable = false;
+    }
+    return reusable;
+  }
+
+  /**
+   * Drains the journals that the staged outputs need. Returns a shard whose journal another thread is writing, or -1: all are written, or
+   * the disk is broken, which `mayLeave` takes into account.
+   */
+  private readonly drain = (): number => {
+    let busy = -1;
+    if (this.drainsNeeded === 0) return busy;
+    for (let shard = 0; shard < this.drainNeeded.length; shard++) {
+      if (this.drainNeeded[shard] === 0) continue;
+      const journal = this.journals[shard];
+      if (journal.drain() || this.isWritten(journal, shard) || (journal.isRefused() && this.durability.diskBroken())) {
+        this.drainNeeded[shard] = 0;
+        this.drainsNeeded--;
+      } else busy = shard;
+    }
+    return busy;
+  };
+
+  /** True if another thread has written what was in the journal at the first call. The journal may never be empty. */
+  private isWritten(journal: Journal, shard: number): boolean {
+    if (this.drainTo[shard] < 0) this.drainTo[shard] = journal.head();
+    return journal.written() >= this.drainTo[shard];
+  }
+
+  /** Flushes when the thread that writes this shard's journal has finished. */
+  private flushAfter(shard: number): void {
+    const free = this.journals[shard].whenDrainFree();
+    if (free === null) return this.scheduleFlush();
+    this.scheduled = true;
+    free.then(this.flush);
+  }
+
+  // ---- durability
+
+  /**
+   * True if an output may leave unchanged. While the disk is broken, replies of reads leave under every policy; replies of writes leave if
+   * the files have all records of all shards (rule "written before the reply").
+   */
+  private mayLeave(wrote: boolean, stamps: number[]): boolean {
+    if (!this.durability.diskBroken()) return this.areDurable(stamps);
+    return !wrote || (this.areDurable(stamps) && !this.journals.some((journal) => journal.isRefused()));
+  }
+
+  private areDurable(stamps: number[]): boolean {
+    if (this.quorum !== null) return this.quorum.areMet(stamps);
+    for (let i = 0; i < stamps.length; i += 2) {
+      const shard = stamps[i];
+      const journal = this.journals[shard];
+      // a shard whose policy is not `always` any more needs no sync
+      const position = this.isRuled || this.durability.isAlways(shard) ? journal.durable() : journal.written();
+      if (position < stamps[i + 1]) return false;
+    }
+    return true;
+  }
+
+  /** Durability rules demand `always` for some keys, also in shards with another policy. */
+  private get isRuled(): boolean {
+    return this.parts.ctx.rules?.hasAlways === true;
+  }
+
+  // ---- held outputs
+
+  private hold({ sink, start, end, stamps, wrote, writtenFrom, writtenTo, places }: Staged): void {
+    const bytes = Buffer.from(this.reply.buf.subarray(start, end));
+    const written = this.batch.written.between(writtenFrom, writtenTo);
+    sink.heldOutputs.push({ bytes, stamps, wrote, start, written, places });
+    sink.owedBytes += end - start;
+    this.holders.add(sink);
+    this.durability.awaitDurable(this.isRuled ? stamps : NO_STAMPS);
+    // the positions may have moved before the registration (rule "register, then check again")
+    if (this.areDurable(stamps) || this.durability.diskBroken()) this.scheduleRelease();
+    else if (this.quorum?.areLost(stamps)) this.scheduleRelease();
+  }
+
+  private scheduleRelease(): void {
+    if (this.releaseScheduled) return;
+    this.releaseScheduled = true;
+    this.parts.schedule(this.release);
+  }
+
+  /** Sends held outputs that are durable now. Called when the journal thread rings. */
+  readonly release = (): void => {
+    this.releaseScheduled = false;
+    if (this.holders.size === 0) return;
+    this.releaseDurable();
+    if (this.holders.size > 0 && !this.isRuled && !this.parts.pacing.hasReaders) {
+      this.durability.syncHere();
+      this.releaseDurable();
+    }
+    if (this.holders.size === 0) return;
+    const stamps = this.isRuled ? [...this.holders].flatMap(({ heldOutputs }) => heldOutputs[0].stamps) : NO_STAMPS;
+    this.durability.awaitDurable(stamps);
+    this.releaseDurable();
+    if (this.durability.diskBroken()) this.answerUnsaved();
+    if (this.quorum?.mayLose) this.answerLost(this.quorum);
+  };
+
+  /** With Raft: replaces the replies that wait for a region which this node no longer leads. */
+  private answerLost(quorum: QuorumWaits): void {
+    for (const sink of this.holders) {
+      for (const output of sink.heldOutputs) {
+        if (!quorum.areLost(output.stamps)) continue;
+        const before = output.bytes.length;
+        output.bytes = quorum.withoutLost(output);
+        output.stamps = NO_STAMPS;
+        sink.owedBytes += output.bytes.length - before;
+      }
+    }
+    this.releaseDurable();
+  }
+
+  /**
+   * On a broken disk: replaces each reply that acknowledges a change by an error, for its record is in memory only. After a failed sync it
+   * is unknown whether the records are on disk, and stays so: then the connection is closed.
+   */
+  private answerUnsaved(): void {
+    for (const sink of this.holders) {
+      for (const output of sink.heldOutputs) {
+        if (sink.closed || this.mayLeave(output.wrote, output.stamps)) continue;
+        if (this.durability.syncFailed() && !this.areDurable(output.stamps)) {
+          sink.close();
+          continue;
+        }
+        const before = output.bytes.length;
+        output.bytes = withErrors(output.bytes, output.start, output.written, this.parts.unsaved);
+        output.stamps = NO_STAMPS;
+        output.wrote = false;
+        sink.owedBytes += output.bytes.length - before;
+      }
+    }
+    this.releaseDurable();
+  }
+
+  private releaseDurable(): void {
+    for (const sink of this.holders) {
+      const queue = sink.heldOutputs;
+      let sent = 0;
+      while (sent < queue.length && (sink.closed || this.mayLeave(queue[sent].wrote, queue[sent].stamps))) {
+        const { bytes } = queue[sent++];
+        sink.owedBytes -= bytes.length;
+        if (!sink.closed) sink.send(bytes, 0, bytes.length);
+      }
+      if (sent === 0) continue;
+      queue.splice(0, sent);
+      if (queue.length === 0) this.holders.delete(sink);
+      sink.released();
+    }
+  }
+}

@@ -1,0 +1,22 @@
+/** The state of a neutral session, as it travels to another worker. */
+import { type ServerContext, Session } from '../../engine/api/session.ts';
+import type { PackedSession } from '../threads/routing-messages.ts';
+
+/** All fields with plain values travel, so a new one needs no entry here. Objects belong to a thread; a neutral session needs none of them. */
+export function packSession(session: Session): PackedSession {
+  const plain = Object.entries(session).filter(([, value]) => typeof value !== 'object');
+  return { id: session.id, userNumber: session.user.number, fields: Object.fromEntries(plain) };
+}
+
+/** If its user was deleted meanwhile, the session is not authenticated and must be closed. */
+export function unpackSession(server: ServerContext, { id, userNumber, fields }: PackedSession): Session {
+  server.users.sync();
+  const session = Object.assign(new Session(server, id), fields);
+  const user = server.users.withNumber(userNumber);
+  if (user !== null) session.user = user;
+  else {
+    session.authenticated = false;
+    session.closeAfterReply = true;
+  }
+  return session;
+}

@@ -1,0 +1,46 @@
+/** TCP or, with `tls-cluster`, TLS between the members of a Raft group or the nodes of a cluster. */
+import net from 'node:net';
+import type { SettingsStore } from '../../config/settings-store.ts';
+import { outgoingAddress } from './outgoing-address.ts';
+import { certificateError, tlsLibrary } from './tls-library.ts';
+import { readClientMaterial, readTlsMaterial } from './tls-material.ts';
+
+export interface Transport {
+  connect(host: string, port: number): net.Socket;
+  /** Returns the socket to use in place of an accepted one. */
+  accept(socket: net.Socket): net.Socket;
+}
+
+export const PLAIN_TRANSPORT: Transport = {
+  connect: (host, port) => net.connect({ host, port }),
+  accept: (socket) => socket,
+};
+
+/** Reads the certificates now. Throws TlsSettingsError. */
+export function transportOf(settings: SettingsStore): Transport {
+  if (!settings.flag('tls-cluster'))
+    return { ...PLAIN_TRANSPORT, connect: (host, port) => net.connect(outgoingAddress(settings, host, port)) };
+  const tls = tlsLibrary();
+  const server = tls.createSecureContext(readTlsMaterial(settings));
+  const client = tls.createSecureContext(readClientMaterial(settings));
+  return {
+    // as in Redis, the authority counts, not the name in the certificate
+    connect: (host, port) =>
+      tls.connect({
+        ...outgoingAddress(settings, host, port),
+        secureContext: client,
+        checkServerIdentity: () => undefined,
+      }),
+    accept(raw) {
+      const socket = new tls.TLSSocket(raw, {
+        isServer: true,
+        secureContext: server,
+        requestCert: true,
+        rejectUnauthorized: true,
+      });
+      // after the handshake, Node.js reports errors only by this event
+      socket.on('_tlsError', () => socket.destroy());
+      return socket.once('secure', () => certificateError(socket) && socket.destroy());
+    },
+  };
+}

@@ -1,0 +1,75 @@
+/** Pushes to one connection that have not gone to the outbox yet: in a buffer of their own, or as a range of shared bytes. */
+
+import type { BatchEffects } from '../../engine/dispatch/batch-effects.ts';
+import { ALL_SHARDS } from '../../engine/pubsub/event-log.ts';
+import type { SharedPushes } from '../../engine/pubsub/push-listener.ts';
+import { PUSHES } from '../../features/raft/data/data-replies.ts';
+import type { ReplyWriter } from '../../resp/reply-writer.ts';
+
+export class PendingPushes {
+  bytes = 0;
+  /** Not null: the pushes are `bytes` bytes of this buffer from `sharedStart` on. */
+  shared: SharedPushes | null = null;
+  sharedStart = 0;
+  private own: Buffer | null = null;
+  /** Shards whose effects the pushes show. */
+  private readonly shards = new Set<number>();
+
+  /** Adds from[start, end). `shard`: see PushPeer.push. */
+  add(from: Buffer, start: number, end: number, shard: number): void {
+    if (shard !== -1) this.shards.add(shard);
+    this.copyShared();
+    const { bytes, own } = this;
+    const total = bytes + end - start;
+    if (own === null || own.length < total) {
+      this.own = Buffer.allocUnsafe(Math.max(total, bytes * 2));
+      own?.copy(this.own, 0, 0, bytes);
+    }
+    from.copy(this.own!, bytes, start, end);
+    this.bytes = total;
+  }
+
+  addShared(pushes: SharedPushes, start: number, end: number): void {
+    if (this.bytes === 0) {
+      this.shared = pushes;
+      this.sharedStart = start;
+    } else if (this.shared !== pushes || this.sharedStart + this.bytes !== start) {
+      this.add(pushes.buf, start, end, -1);
+      return;
+    }
+    this.bytes += end - start;
+  }
+
+  /** Copies shared bytes, which are about to change. */
+  copyShared(): void {
+    const { shared, sharedStart, bytes } = this;
+    if (shared === null) return;
+    this.clear();
+    this.add(shared.buf, sharedStart, sharedStart + bytes, -1);
+  }
+
+  /** Appends the pushes to the reply buffer, and their shards to those of the running batch. */
+  moveTo(reply: ReplyWriter, batch: BatchEffects): void {
+    const { shared, sharedStart, own, bytes, shards } = this;
+    if (bytes === 0) return;
+    if (shards.size > 0) batch.replies?.addPlace(reply.pos, PUSHES, reply.pos + bytes);
+    if (shared !== null) reply.raw(shared.buf, sharedStart, sharedStart + bytes);
+    else reply.raw(own!, 0, bytes);
+    this.clear();
+    if (shards.has(ALL_SHARDS)) for (let i = 0; i < batch.touched.length; i++) shards.add(i);
+    for (const shard of shards) if (shard >= 0) batch.touch(shard);
+    shards.clear();
+  }
+
+  /** Drops the pushes if one shows a change of such a shard. */
+  dropIfOf(isLost: (shard: number) => boolean): void {
+    if (!this.shards.has(ALL_SHARDS) && ![...this.shards].some(isLost)) return;
+    this.shards.clear();
+    this.clear();
+  }
+
+  clear(): void {
+    this.shared = this.own = null;
+    this.bytes = 0;
+  }
+}

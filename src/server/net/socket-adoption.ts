@@ -1,0 +1,170 @@
+/**
+ * Makes accepted sockets read into the worker's one read buffer, which saves a buffer and an event per read.
+ *
+ * Node.js offers this (`onread`) only for sockets that it connects itself, so the handle is wrapped in a new socket. `readerWorks` tests at
+ * start whether this version allows that; if not, plain `data` events are used.
+ */
+import { once } from 'node:events';
+import { readSync } from 'node:fs';
+import net from 'node:net';
+import type { Host } from '../../env/host.ts';
+import { decryptInto, decryptNow } from './tls-reading.ts';
+
+export interface ByteSink {
+  /** Takes buf[start, end), and may write before `start`. False: stop reading until `resume`. */
+  onBytes(buf: Buffer, start: number, end: number): boolean;
+  onEnd(): void;
+  onClose(): void;
+}
+
+/** Parts of a socket that Node's types do not show. */
+interface HandleOwner {
+  _handle: object | null;
+}
+
+/** The most that one read brings. */
+const READ_BYTES = 512 * 1024;
+/** Room at the start of the buffer, for a partial frame from an earlier read. */
+const LEAD_BYTES = 64 * 1024;
+
+/** All connections of a thread read into it. */
+export class ReadBuffer {
+  private static ofThread: ReadBuffer | null = null;
+  readonly whole = Buffer.allocUnsafeSlow(LEAD_BYTES + READ_BYTES);
+  readonly room = this.whole.subarray(LEAD_BYTES);
+
+  static get(): ReadBuffer {
+    return (ReadBuffer.ofThread ??= new ReadBuffer());
+  }
+}
+
+/** Takes the handle out of a socket, which is of no use afterwards. */
+export function takeHandle(socket: net.Socket): object {
+  const owner = socket as unknown as HandleOwner;
+  const handle = owner._handle;
+  if (handle === null) throw new Error('the socket has lost its handle');
+  owner._handle = null;
+  socket.destroy();
+  return handle;
+}
+
+/** As `takeHandle`, for a socket that is being read. The handle can then be posted to another thread. */
+export function releaseHandle(socket: net.Socket): object {
+  const handle = takeHandle(socket) as { readStop(): void };
+  handle.readStop();
+  return handle;
+}
+
+/** A paused socket for a handle that another thread has released. */
+export function socketOf(handle: object): net.Socket {
+  return new net.Socket({ handle, pauseOnCreate: true } as unknown as net.SocketConstructorOpts);
+}
+
+/** True for TLS. */
+export function isEncrypted(socket: net.Socket): boolean {
+  return (socket as { encrypted?: boolean }).encrypted === true;
+}
+
+/** 'address:port', IPv6 in brackets, as CLIENT LIST shows it. */
+export function addressText(address: string | undefined, port: number | undefined): string {
+  if (address === undefined) return '?:0';
+  return address.includes(':') ? `[${address}]:${port}` : `${address}:${port}`;
+}
+
+/** The file descriptor of a socket, -1 if it is closed. */
+export function socketFd(socket: net.Socket): number {
+  const handle = (socket as unknown as HandleOwner)._handle as { readonly fd?: number } | null;
+  return handle?.fd ?? -1;
+}
+
+/**
+ * Reads the bytes that have arrived, without the event loop. Returns their number; 0 also for errors and the end, which the event loop
+ * reports.
+ */
+export function readNow(socket: net.Socket, buf: Buffer): number {
+  if (isEncrypted(socket)) return decryptNow(socket, buf);
+  const fd = socketFd(socket);
+  if (fd < 0) return 0;
+  try {
+    return readSync(fd, buf, 0, buf.length, null);
+  } catch {
+    // EAGAIN
+    return 0;
+  }
+}
+
+function wrap(handle: object, buffer: Buffer, onBytes: (bytes: number, buf: Uint8Array) => boolean): net.Socket {
+  const options = { handle, onread: { buffer, callback: onBytes }, allowHalfOpen: true };
+  return new net.Socket(options as unknown as net.SocketConstructorOpts);
+}
+
+/**
+ * Starts to read a new, paused socket. `makeSink` gets the socket to write to, and returns the receiver of the bytes. `readBuffer`: null
+ * for plain `data` events.
+ */
+export function adoptSocket(
+  host: Pick<Host, 'guard'>,
+  socket: net.Socket,
+  readBuffer: ReadBuffer | null,
+  makeSink: (socket: net.Socket) => ByteSink,
+): void {
+  let sink: ByteSink | null = null;
+  let adopted = socket;
+  const onRead = host.guard((bytes: number) => sink!.onBytes(readBuffer!.whole, LEAD_BYTES, LEAD_BYTES + bytes), false);
+  if (readBuffer !== null && !isEncrypted(socket)) adopted = wrap(takeHandle(socket), readBuffer.room, onRead);
+  else if (readBuffer === null || !decryptInto(socket, readBuffer.room, onRead)) {
+    socket.allowHalfOpen = true;
+    const onData = host.guard((chunk: Buffer) => sink!.onBytes(chunk, 0, chunk.length), false);
+    socket.on('data', (chunk: Buffer) => {
+      if (!onData(chunk)) socket.pause();
+    });
+  }
+  sink = makeSink(adopted);
+  const target = sink;
+  adopted.on(
+    'end',
+    host.guard(() => target.onEnd(), undefined),
+  );
+  adopted.on(
+    'close',
+    host.guard(() => target.onClose(), undefined),
+  );
+  // resets and broken pipes: 'close' follows
+  adopted.on('error', () => adopted.destroy());
+  adopted.resume();
+}
+
+let outcome: Promise<boolean> | null = null;
+
+/** Tests over the loopback interface whether wrapped handles read into a static buffer; takes a few milliseconds, once. */
+export function readerWorks(): Promise<boolean> {
+  return (outcome ??= tryReader());
+}
+
+async function tryReader(): Promise<boolean> {
+  const server = net.createServer({ pauseOnConnect: true });
+  try {
+    await once(server.listen(0, '127.0.0.1'), 'listening');
+    const { port } = server.address() as net.AddressInfo;
+    const client = net.connect(port, '127.0.0.1', () => client.write('ping'));
+    client.on('error', () => client.destroy());
+    const [socket] = (await once(server, 'connection')) as [net.Socket];
+    const buffer = Buffer.alloc(64);
+    const text = await new Promise<string>((resolve) => {
+      const wrapped = wrap(takeHandle(socket), buffer, (bytes, buf) => {
+        resolve(buf === buffer ? buffer.toString('latin1', 0, bytes) : '');
+        wrapped.destroy();
+        return false;
+      });
+      wrapped.on('error', () => resolve(''));
+      wrapped.on('close', () => resolve(''));
+      wrapped.resume();
+    });
+    client.destroy();
+    return text === 'ping';
+  } catch {
+    return false;
+  } finally {
+    server.close();
+  }
+}

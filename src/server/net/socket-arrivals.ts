@@ -1,0 +1,64 @@
+/** The worker's end of socket-passage.ts: a local server that gets messages with accepted sockets. */
+import { once } from 'node:events';
+import net from 'node:net';
+import type { SocketMessage, SocketSource } from '../threads/thread-messages.ts';
+import { descriptorLine } from './descriptor-line.ts';
+import { takeHandle } from './socket-adoption.ts';
+
+type Take = (message: SocketMessage) => void;
+
+interface Address {
+  address: string | undefined;
+  port: number | undefined;
+}
+
+const RECEIVED = 'k';
+
+/** Returns when sockets can come. */
+export async function receiveSockets({ way, path }: SocketSource, take: Take): Promise<void> {
+  if (way === 'transfer') return;
+  const server = net.createServer({ pauseOnConnect: true, allowHalfOpen: true });
+  server.on('connection', (local) => {
+    if (way === 'relay') return void receiveRelayed(local, take);
+    // the acceptor needs one connection, and nobody else may have one
+    server.close();
+    receiveDescriptors(local, take);
+  });
+  await once(server.listen(path), 'listening');
+}
+
+function receiveDescriptors(local: net.Socket, take: Take): void {
+  const line = descriptorLine(local);
+  line.socket.on('data', (text) => {
+    const handle = line.takeHandle();
+    line.socket.write(RECEIVED);
+    // the client may have been disconnected before
+    if (handle !== null) take({ ...JSON.parse(String(text)), socket: unreadSocket(handle) });
+  });
+}
+
+/** The client's bytes follow after the answer. */
+async function receiveRelayed(local: net.Socket, take: Take): Promise<void> {
+  local.on('error', () => local.destroy());
+  local.resume();
+  const [text] = (await once(local, 'data')) as [Buffer];
+  local.pause();
+  local.write(RECEIVED);
+  const { remote, own, ...message } = JSON.parse(String(text)) as SocketMessage & { remote: Address; own: Address };
+  const answers = { getpeername: addressOf(remote), getsockname: addressOf(own) };
+  take({ ...message, socket: unreadSocket(Object.assign(takeHandle(local), answers)) });
+}
+
+/** As the handle of a TCP socket has it. */
+function addressOf(address: Address): (out: object) => number {
+  return (out) => {
+    Object.assign(out, address);
+    return 0;
+  };
+}
+
+/** Paused, as an accepted socket that was transferred. */
+function unreadSocket(handle: object): net.Socket {
+  const options = { handle, allowHalfOpen: true, pauseOnCreate: true, readable: true, writable: true };
+  return new net.Socket(options as unknown as net.SocketConstructorOpts);
+}

@@ -1,0 +1,240 @@
+/**
+ * The TCP sockets on which the acceptor listens: for Redis clients, with TLS, for HTTP. They follow the settings in KINDS.
+ * With `cluster-ports`, the ports of the nodes open and close together with `port` and `tls-port`.
+ */
+import type net from 'node:net';
+import type { SettingValue } from '../../config/settings-codec.ts';
+import type { SettingsStore } from '../../config/settings-store.ts';
+import type { SettingName } from '../../config/settings-table.ts';
+import { type ClusterPorts, portOfNode } from '../../features/cluster/cluster-ports.ts';
+import type { PortKind } from '../threads/thread-messages.ts';
+import { listenTcp } from './listener.ts';
+import { TLS_REFUSED, type TlsStore, updateTls } from './tls-store.ts';
+
+const KINDS = [
+  { name: 'tcp', setting: 'port', bindSetting: 'bind' },
+  { name: 'tls', setting: 'tls-port', bindSetting: 'bind' },
+  { name: 'http', setting: 'http-port', bindSetting: 'http-bind' },
+] as const;
+
+/** The ports behind a free port may be taken. */
+const FREE_PORT_ATTEMPTS = 20;
+
+interface Place {
+  /** 0: none. */
+  port: number;
+  bind: string;
+}
+
+interface Listening {
+  place: Place;
+  servers: net.Server[];
+}
+
+/** What could not be obeyed. */
+export interface ListenFailure {
+  setting: (typeof KINDS)[number]['setting' | 'bindSetting'];
+  /** As CONFIG SET says it. */
+  reason: string;
+  /** Ends a start. */
+  fatal: string;
+}
+
+export interface TcpListenersParts {
+  settings: SettingsStore;
+  tls: TlsStore;
+  /** Null: the setting is off. */
+  clusterPorts: ClusterPorts | null;
+  accept: (socket: net.Socket, port: PortKind, nodePort: number) => void;
+  warn: (text: string) => void;
+}
+
+export class TcpListeners {
+  private readonly parts: TcpListenersParts;
+  private readonly open: Listening[] = KINDS.map(() => ({ place: { port: 0, bind: '' }, servers: [] }));
+  /** Nodes that have ports. The number never falls (rule "every map stays correct"). */
+  private nodes: number;
+  /** Changes run one after the other. */
+  private last: Promise<unknown> = Promise.resolve();
+
+  constructor(parts: TcpListenersParts) {
+    this.parts = parts;
+    this.nodes = parts.clusterPorts?.wanted ?? 0;
+  }
+
+  /**
+   * Opens and closes sockets as the settings want it. If a socket cannot be opened, the settings and the sockets become what they were
+   * before. Returns null, or why.
+   */
+  follow(): Promise<ListenFailure | null> {
+    const result = this.last.then(() => this.followNow());
+    this.last = result;
+    return result;
+  }
+
+  /** The owners of shards have changed. Unlike `follow` it leaves the settings alone: their failure belongs to a CONFIG SET. */
+  followOwners(): Promise<unknown> {
+    return (this.last = this.last.then(() => this.publishNodes()));
+  }
+
+  /** Listens on a free port, which becomes the setting `port`. Call it before `follow`. */
+  async openFreePort(): Promise<void> {
+    const bind = this.parts.settings.text('bind');
+    const servers = await this.listenOnFreePort(bind);
+    const { port } = servers[0].address() as net.AddressInfo;
+    this.open[0] = { place: { port, bind }, servers };
+    this.parts.settings.change(() => new Map([['port', port]]));
+  }
+
+  private async listenOnFreePort(bind: string): Promise<net.Server[]> {
+    for (let attempt = 1; ; attempt++) {
+      try {
+        return await this.listenWithNodes({ port: 0, bind }, 'tcp');
+      } catch (error) {
+        if (this.nodes === 0 || attempt === FREE_PORT_ATTEMPTS) throw error;
+      }
+    }
+  }
+
+  close(): void {
+    for (const { servers } of this.open) for (const server of servers) server.close();
+  }
+
+  private async followNow(): Promise<ListenFailure | null> {
+    const { settings } = this.parts;
+    const before = this.open.map(({ place }) => place);
+    const wanted = KINDS.map(({ setting, bindSetting }) => ({
+      port: settings.number(setting),
+      bind: settings.text(bindSetting),
+    }));
+    const failure = await this.move(wanted);
+    if (failure === null) {
+      await this.followWorkers();
+      return null;
+    }
+    const old = new Map<SettingName, SettingValue>();
+    for (const [i, { port, bind }] of before.entries()) {
+      old.set(KINDS[i].setting, port);
+      // a socket that was not open says nothing about the address
+      if (port !== 0) old.set(KINDS[i].bindSetting, bind);
+    }
+    settings.change(() => old);
+    await this.move(before);
+    return failure;
+  }
+
+  /** Opens the ports of new workers, then publishes the topology. */
+  private async followWorkers(): Promise<void> {
+    const { clusterPorts } = this.parts;
+    if (clusterPorts === null) return;
+    while (this.nodes < clusterPorts.wanted && (await this.openNode(this.nodes))) this.nodes++;
+    this.publishNodes();
+  }
+
+  private publishNodes(): void {
+    const [tcp, tls] = this.open;
+    this.parts.clusterPorts?.publish(this.nodes, tcp.place.port, tls.place.port);
+  }
+
+  /** Opens all ports of a node, or none. */
+  private async openNode(node: number): Promise<boolean> {
+    const lengths = this.open.map(({ servers }) => servers.length);
+    try {
+      for (const [i, { place, servers }] of this.open.entries())
+        if (place.port !== 0 && this.hasNodes(KINDS[i].name))
+          servers.push(...(await this.listen(place, KINDS[i].name, node)));
+      return true;
+    } catch (error) {
+      for (const [i, { servers }] of this.open.entries())
+        for (const server of servers.splice(lengths[i])) server.close();
+      this.parts.warn(
+        `Worker ${node} gets no port of its own, other nodes keep its slots: ${(error as Error).message}`,
+      );
+      return false;
+    }
+  }
+
+  private hasNodes(kind: PortKind): boolean {
+    return this.nodes > 0 && kind !== 'http';
+  }
+
+  private async move(places: readonly Place[]): Promise<ListenFailure | null> {
+    for (const [i, place] of places.entries()) {
+      const { port, bind } = this.open[i].place;
+      if (port === place.port && (bind === place.bind || port === 0)) continue;
+      const reason = await this.replace(i, place);
+      if (reason === null) continue;
+      const others = this.hasNodes(KINDS[i].name) ? ` or the ${this.nodes} ports after it (cluster-ports)` : '';
+      const fatal =
+        reason === TLS_REFUSED
+          ? 'Failed to configure TLS. Check logs for more info.'
+          : `Failed listening on port ${place.port} (${KINDS[i].name})${others}, aborting.`;
+      return { setting: port === place.port ? KINDS[i].bindSetting : KINDS[i].setting, reason, fatal };
+    }
+    return null;
+  }
+
+  /** Returns null, or why the sockets of a kind stay as they are. */
+  private async replace(kind: number, place: Place): Promise<string | null> {
+    const { settings, tls, warn } = this.parts;
+    const old = this.open[kind];
+    const isTls = KINDS[kind].name === 'tls';
+    const problem = isTls && place.port !== 0 ? updateTls(settings, tls) : null;
+    if (problem !== null) {
+      warn(problem);
+      return TLS_REFUSED;
+    }
+    const isSamePort = old.place.port === place.port;
+    // the addresses may overlap, and so may the ports of the nodes
+    if (isSamePort || Math.abs(old.place.port - place.port) <= this.nodes) this.shut(old);
+    try {
+      const servers = place.port === 0 ? [] : await this.listenWithNodes(place, KINDS[kind].name);
+      this.shut(old);
+      this.open[kind] = { place, servers };
+      return null;
+    } catch (error) {
+      warn(`Warning: Could not create server TCP listening socket: ${(error as Error).message}`);
+      return isSamePort
+        ? 'Failed to bind to specified addresses.'
+        : 'Unable to listen on this port. Check server logs.';
+    }
+  }
+
+  private shut(listening: Listening): void {
+    for (const server of listening.servers.splice(0)) server.close();
+    listening.place = { port: 0, bind: '' };
+  }
+
+  /** Opens a main port and those of its nodes, or none. */
+  private async listenWithNodes(place: Place, kind: PortKind): Promise<net.Server[]> {
+    const servers = await this.listen(place, kind, -1);
+    if (!this.hasNodes(kind) || servers.length === 0) return servers;
+    const { port } = servers[0].address() as net.AddressInfo;
+    try {
+      for (let node = 0; node < this.nodes; node++)
+        servers.push(...(await this.listen({ ...place, port }, kind, node)));
+      return servers;
+    } catch (error) {
+      for (const server of servers) server.close();
+      throw error;
+    }
+  }
+
+  /** `node` -1: the main port itself. */
+  private listen({ port, bind }: Place, kind: PortKind, node: number): Promise<net.Server[]> {
+    const { settings, accept, warn } = this.parts;
+    const options = {
+      bind: bind.split(' ').filter(Boolean),
+      port: node < 0 ? port : portOfNode(port, node),
+      backlog: settings.number('tcp-backlog'),
+      keepAliveSeconds: 0,
+    };
+    const onSocket = (socket: net.Socket): void => {
+      // The setting is read for each connection, because CONFIG SET changes it while the port stays open.
+      const seconds = settings.number('tcp-keepalive');
+      if (seconds > 0) socket.setKeepAlive(true, seconds * 1000);
+      accept(socket, kind, node);
+    };
+    return listenTcp(options, onSocket, warn);
+  }
+}

@@ -1,0 +1,161 @@
+/**
+ * Begins TLS on new connections of a worker.
+ *
+ *   begin ──► the first bytes arrive ──► queue ──► handshake ──► onSecure: the connection is served like any other
+ *
+ * A handshake needs about a millisecond, most of it for one signature after the client's first bytes. So these bytes wait in a queue, from
+ * which each event loop iteration takes few: a crowd of new clients does not hold up the others. A client that sends nothing costs a socket.
+ */
+import type { Socket } from 'node:net';
+import type { SecureContext, TLSSocket } from 'node:tls';
+import type { SettingsStore } from '../../config/settings-store.ts';
+import type { Host, Timer } from '../../env/host.ts';
+import { addressText } from './socket-adoption.ts';
+import { certificateError, tlsLibrary } from './tls-library.ts';
+import type { TlsStore } from './tls-store.ts';
+
+/** One iteration starts handshakes for this long, and at least one. */
+const STARTS_MS = 1;
+/** A client that has not finished its handshake after this time is disconnected. */
+const MOST_SECONDS = 60;
+
+export interface TlsHandshakesParts {
+  host: Host;
+  settings: SettingsStore;
+  store: TlsStore;
+  log: (text: string) => void;
+}
+
+/** The one that wants a connection. One of its functions is called, once. */
+export interface TlsTaker {
+  onSecure(socket: TLSSocket): void;
+  onFailure(): void;
+}
+
+export class TlsHandshakes {
+  private readonly parts: TlsHandshakesParts;
+  /** Each starts one handshake. */
+  private readonly queue: (() => void)[] = [];
+  /** Sockets whose handshakes have not ended. */
+  private readonly open = new Set<Socket>();
+  private context: SecureContext | null = null;
+  private contextVersion = 0;
+  private contextMode = '';
+
+  constructor(parts: TlsHandshakesParts) {
+    this.parts = parts;
+    parts.host.atExit(() => {
+      for (const socket of this.open) socket.destroy();
+    });
+  }
+
+  /** Takes a new, paused socket. */
+  begin(raw: Socket, taker: TlsTaker): void {
+    const { host, settings, log } = this.parts;
+    const addr = addressText(raw.remoteAddress, raw.remotePort);
+    const laddr = addressText(raw.localAddress, raw.localPort);
+    let isDone = false;
+    const done = (): boolean => {
+      if (isDone) return false;
+      timer.close();
+      this.open.delete(raw);
+      return (isDone = true);
+    };
+    const fail = (reason: string): void => {
+      if (!done()) return;
+      log(`Error accepting a client connection: ${reason} (addr=${addr} laddr=${laddr})`);
+      raw.destroy();
+      taker.onFailure();
+    };
+    const seconds = Math.min(settings.number('timeout') || MOST_SECONDS, MOST_SECONDS);
+    const timer: Timer = host.after(seconds * 1000, () => fail(`no TLS handshake within ${seconds} seconds`));
+    this.open.add(raw);
+    raw.on('error', () => raw.destroy());
+    const disconnected = (): void => fail('the client has disconnected during the TLS handshake');
+    raw.on('close', disconnected);
+    // the client has closed its side before its handshake began
+    raw.once('end', disconnected);
+    const shake = (): void => {
+      if (isDone || raw.destroyed) return;
+      const socket = this.secure(raw, fail);
+      socket.once('end', disconnected);
+      const onSecure = (): void => {
+        const refusal = this.refusalOf(socket);
+        if (refusal !== null) fail(refusal);
+        else if (done()) taker.onSecure(socket);
+      };
+      socket.once('secure', host.guard(onSecure, undefined));
+    };
+    const onReadable = (): void => {
+      // without bytes it is the end
+      if (raw.readableLength === 0) raw.destroy();
+      else if (this.queue.push(shake) === 1) host.soon(this.startSome);
+    };
+    raw.once('readable', host.guard(onReadable, undefined));
+  }
+
+  /** Node.js makes the first step of a handshake in the next tick, so this continues in the one after it. */
+  private readonly startSome = (): void => {
+    const { queue } = this;
+    const beganMs = this.parts.host.clock.steadyMs();
+    const startNext = (): void => {
+      if (queue.length === 0) return;
+      if (this.parts.host.clock.steadyMs() - beganMs > STARTS_MS) return this.parts.host.soon(this.startSome);
+      queue.shift()!();
+      process.nextTick(startNext);
+    };
+    startNext();
+  };
+
+  private secure(raw: Socket, fail: (reason: string) => void): TLSSocket {
+    const mode = this.parts.settings.text('tls-auth-clients');
+    raw.allowHalfOpen = true;
+    const { TLSSocket } = tlsLibrary();
+    const socket = new TLSSocket(raw, {
+      isServer: true,
+      secureContext: this.contextFor(mode),
+      requestCert: mode !== 'no',
+      rejectUnauthorized: mode === 'yes',
+    });
+    // after the handshake, Node.js reports errors only by this event
+    socket.on('_tlsError', () => socket.destroy());
+    socket.on('error', (error) => fail(reasonOf(error)));
+    return socket;
+  }
+
+  /**
+   * What all connections share until the settings change. A session that began without a certificate must not be resumed where one is
+   * needed, so each mode of tls-auth-clients has sessions of its own.
+   */
+  private contextFor(mode: string): SecureContext {
+    const { store } = this.parts;
+    const { version } = store;
+    if (this.context === null || this.contextVersion !== version || this.contextMode !== mode) {
+      const { ticketKeys, ...material } = store.read();
+      this.context = tlsLibrary().createSecureContext({
+        ...material,
+        ticketKeys: Buffer.from(ticketKeys, 'base64'),
+        sessionIdContext: `skein ${mode}`,
+      });
+      this.contextVersion = version;
+      this.contextMode = mode;
+    }
+    return this.context;
+  }
+
+  /** Node.js also finishes handshakes with invalid certificates. So they are refused here. */
+  private refusalOf(socket: TLSSocket): string | null {
+    const mode = this.parts.settings.text('tls-auth-clients');
+    if (mode === 'no') return null;
+    const error = certificateError(socket);
+    if (!error) return null;
+    const hasCertificate = Object.keys(socket.getPeerCertificate()).length > 0;
+    return hasCertificate || mode === 'yes' ? `certificate verify failed: ${error.message}` : null;
+  }
+}
+
+/** As Redis logs it: the error of the TLS library without places in its source. */
+function reasonOf(error: Error): string {
+  const found = /error:([0-9A-F]+):([^:]*):[^:]*:([^:\n]*)/.exec(error.message);
+  return found === null ? error.message : `error:${found[1]}:${found[2]}::${found[3]}`;
+}

@@ -1,0 +1,175 @@
+/**
+ * Reads what the settings `tls-*` name: certificates, keys, versions, ciphers. Checks and texts are those of Redis.
+ *
+ * The result is plain data, so that the thread that has read the files can hand it to all others (tls-store.ts).
+ */
+import { constants, createPrivateKey, X509Certificate } from 'node:crypto';
+import { readdirSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import type { SecureVersion } from 'node:tls';
+import type { SettingsStore } from '../../config/settings-store.ts';
+import type { SettingName } from '../../config/settings-table.ts';
+import { tlsLibrary } from './tls-library.ts';
+
+/** The texts among the options of `tls.createSecureContext`, and numbers. */
+export interface TlsMaterial {
+  cert?: string;
+  key?: string;
+  passphrase?: string;
+  ca: string[];
+  ciphers?: string;
+  dhparam: string;
+  minVersion?: SecureVersion;
+  maxVersion?: SecureVersion;
+  secureOptions?: number;
+  honorCipherOrder?: boolean;
+  sessionTimeout?: number;
+}
+
+/** The settings cannot be obeyed. The message is a line for the log. */
+export class TlsSettingsError extends Error {}
+
+/** The settings that `readTlsMaterial` reads, without tls-auth-clients, which each new connection reads. */
+export const TLS_MATERIAL = [
+  ...(['tls-cert-file', 'tls-key-file', 'tls-key-file-pass', 'tls-client-cert-file', 'tls-client-key-file'] as const),
+  ...(['tls-client-key-file-pass', 'tls-dh-params-file', 'tls-ca-cert-file', 'tls-ca-cert-dir'] as const),
+  ...(['tls-protocols', 'tls-ciphers', 'tls-ciphersuites', 'tls-prefer-server-ciphers'] as const),
+  ...(['tls-session-caching', 'tls-session-cache-timeout'] as const),
+];
+
+/** Ascending, with the bit that switches each off. */
+const VERSIONS: readonly [SecureVersion, number][] = [
+  ['TLSv1', constants.SSL_OP_NO_TLSv1],
+  ['TLSv1.1', constants.SSL_OP_NO_TLSv1_1],
+  ['TLSv1.2', constants.SSL_OP_NO_TLSv1_2],
+  ['TLSv1.3', constants.SSL_OP_NO_TLSv1_3],
+];
+const DEFAULT_VERSIONS = 'TLSv1.2 TLSv1.3';
+const DEFAULT_CIPHERS = 'DEFAULT';
+const DEFAULT_SUITES = 'TLS_AES_256_GCM_SHA384:TLS_CHACHA20_POLY1305_SHA256:TLS_AES_128_GCM_SHA256';
+
+/** Throws TlsSettingsError. */
+export function readTlsMaterial(settings: SettingsStore): TlsMaterial {
+  for (const name of ['tls-cert-file', 'tls-key-file'] as const)
+    if (settings.text(name) === '') throw new TlsSettingsError(`No ${name} configured!`);
+  const ca = readAuthorities(settings);
+  if (ca === null && settings.text('tls-auth-clients') !== 'no')
+    throw new TlsSettingsError(
+      'Either tls-ca-cert-file or tls-ca-cert-dir must be specified when tls-auth-clients is enabled!',
+    );
+  // without a list, Node.js would trust all public authorities
+  const shared: TlsMaterial = { ca: ca ?? [], dhparam: 'auto', ...versions(settings.text('tls-protocols')) };
+  const server = withKeyPair(settings, shared, 'tls-cert-file', 'tls-key-file', 'tls-key-file-pass');
+  if (settings.text('tls-client-cert-file') !== '' && settings.text('tls-client-key-file') !== '')
+    withKeyPair(settings, shared, 'tls-client-cert-file', 'tls-client-key-file', 'tls-client-key-file-pass');
+  const caches = settings.flag('tls-session-caching');
+  return {
+    ...withDhParams(settings, withCiphers(settings, server)),
+    secureOptions:
+      (server.secureOptions ?? 0) | constants.SSL_OP_NO_RENEGOTIATION | (caches ? 0 : constants.SSL_OP_NO_TICKET),
+    honorCipherOrder: settings.flag('tls-prefer-server-ciphers'),
+    sessionTimeout: settings.number('tls-session-cache-timeout'),
+  };
+}
+
+/** For connections that this server opens. Throws TlsSettingsError. */
+export function readClientMaterial(settings: SettingsStore): TlsMaterial {
+  const shared = { ca: readAuthorities(settings) ?? [], dhparam: 'auto', ...versions(settings.text('tls-protocols')) };
+  const hasOwn = settings.text('tls-client-cert-file') !== '' && settings.text('tls-client-key-file') !== '';
+  if (!hasOwn && settings.text('tls-cert-file') === '') throw new TlsSettingsError('No tls-cert-file configured!');
+  const pair = hasOwn
+    ? withKeyPair(settings, shared, 'tls-client-cert-file', 'tls-client-key-file', 'tls-client-key-file-pass')
+    : withKeyPair(settings, shared, 'tls-cert-file', 'tls-key-file', 'tls-key-file-pass');
+  return withCiphers(settings, pair);
+}
+
+/** Returns the material if the TLS library takes it. `title`: what has failed if not. */
+function accepted(material: TlsMaterial, title: string): TlsMaterial {
+  try {
+    tlsLibrary().createSecureContext(material);
+    return material;
+  } catch (error) {
+    throw new TlsSettingsError(`${title}: ${(error as Error).message}`);
+  }
+}
+
+/** Null: the settings name no authorities. */
+function readAuthorities(settings: SettingsStore): string[] | null {
+  const file = settings.path('tls-ca-cert-file');
+  const folder = settings.path('tls-ca-cert-dir');
+  if (file === '' && folder === '') return null;
+  try {
+    const paths = file === '' ? [] : [file];
+    // the TLS library finds a certificate by the hash of its subject, which is its name here
+    if (folder !== '')
+      paths.push(...readdirSync(folder).flatMap((name) => (/^[0-9a-f]{8}\.\d+$/.test(name) ? join(folder, name) : [])));
+    return paths.map((path) => {
+      const text = readFileSync(path, 'latin1');
+      new X509Certificate(text);
+      return text;
+    });
+  } catch (error) {
+    throw new TlsSettingsError(`Failed to configure CA certificate(s) file/directory: ${(error as Error).message}`);
+  }
+}
+
+/** The text of a file that a setting names. */
+function readNamed(settings: SettingsStore, name: SettingName, title: string): string {
+  const path = settings.path(name);
+  try {
+    return readFileSync(path, 'latin1');
+  } catch (error) {
+    throw new TlsSettingsError(`${title} ${path}: ${(error as Error).message}`);
+  }
+}
+
+function withKeyPair(
+  settings: SettingsStore,
+  shared: TlsMaterial,
+  certName: SettingName,
+  keyName: SettingName,
+  passName: SettingName,
+): TlsMaterial {
+  const certTitle = 'Failed to load certificate:';
+  const cert = readNamed(settings, certName, certTitle);
+  const withCert = accepted({ ...shared, cert }, `${certTitle} ${settings.path(certName)}`);
+  const keyTitle = 'Failed to load private key:';
+  const key = readNamed(settings, keyName, keyTitle);
+  const passphrase = settings.text(passName);
+  const both = accepted({ ...withCert, key, passphrase }, `${keyTitle} ${settings.path(keyName)}`);
+  // the TLS library takes keys of different kinds side by side, and then finds none for the certificate
+  if (!new X509Certificate(cert).checkPrivateKey(createPrivateKey({ key, passphrase })))
+    throw new TlsSettingsError(`${keyTitle} ${settings.path(keyName)}: it does not belong to the certificate`);
+  return both;
+}
+
+function versions(text: string): Pick<TlsMaterial, 'minVersion' | 'maxVersion' | 'secureOptions'> {
+  const names = (text || DEFAULT_VERSIONS).toLowerCase().split(' ');
+  const known = VERSIONS.map(([name]) => name.toLowerCase());
+  if (!names.every((name) => known.includes(name)))
+    throw new TlsSettingsError(
+      "Invalid tls-protocols specified. Use a combination of 'TLSv1', 'TLSv1.1', 'TLSv1.2' and 'TLSv1.3'.",
+    );
+  const allowed = VERSIONS.filter((_, i) => names.includes(known[i]));
+  const off = VERSIONS.filter((_, i) => !names.includes(known[i])).reduce((bits, [, bit]) => bits | bit, 0);
+  return { minVersion: allowed[0][0], maxVersion: allowed.at(-1)![0], secureOptions: off };
+}
+
+function withCiphers(settings: SettingsStore, material: TlsMaterial): TlsMaterial {
+  const ciphers = settings.text('tls-ciphers') || DEFAULT_CIPHERS;
+  const suites = settings.text('tls-ciphersuites') || DEFAULT_SUITES;
+  const withOld = accepted({ ...material, ciphers: `${DEFAULT_SUITES}:${ciphers}` }, 'Failed to configure ciphers');
+  // Node.js takes both lists as one, and tells them apart by this beginning
+  if (!suites.split(':').every((suite) => suite.startsWith('TLS_')))
+    throw new TlsSettingsError(`Failed to configure ciphersuites: ${suites}`);
+  return accepted({ ...withOld, ciphers: `${suites}:${ciphers}` }, 'Failed to configure ciphersuites');
+}
+
+function withDhParams(settings: SettingsStore, material: TlsMaterial): TlsMaterial {
+  if (settings.text('tls-dh-params-file') === '') return material;
+  const dhparam = readNamed(settings, 'tls-dh-params-file', 'Failed to load');
+  const title = `${settings.path('tls-dh-params-file')}: failed to read DH params.`;
+  // Node.js ignores a file without them
+  if (!/^-----BEGIN (X9\.42 )?DH PARAMETERS-----/m.test(dhparam)) throw new TlsSettingsError(title);
+  return accepted({ ...material, dhparam }, title);
+}

@@ -1,0 +1,108 @@
+/**
+ * Input of one connection that has not run: a partial frame, the rest of a batch, or what arrives while a command is parked.
+ *
+ *   buf   | used | start … end: unparsed | free |
+ *
+ * Invariant: n bytes that arrive in pieces cost O(n) copied bytes, however much of them is used in between.
+ */
+import { isLasting, lastingBuffer } from '../../resp/lasting-buffers.ts';
+import type { InputBuffers } from './input-buffers.ts';
+
+/** A longer buffer is replaced by a shorter one when half of it is used. */
+const LONG_BYTES = 64 * 1024;
+/** A copy of a longer frame would delay other clients. So it gets a lasting buffer, with room for the read that ends it. */
+const HUGE_FRAME_BYTES = 4 * 2 ** 20;
+const LAST_READ_BYTES = 512 * 1024;
+
+function newBuffer(leastBytes: number, frameBytes: number): Buffer {
+  if (frameBytes > HUGE_FRAME_BYTES) return lastingBuffer(Math.max(leastBytes, frameBytes + LAST_READ_BYTES));
+  return Buffer.allocUnsafeSlow(Math.max(leastBytes, frameBytes));
+}
+
+export class UnparsedInput {
+  /** Null: there is no input. */
+  buf: Buffer | null = null;
+  start = 0;
+  end = 0;
+  private readonly buffers: InputBuffers;
+
+  constructor(buffers: InputBuffers) {
+    this.buffers = buffers;
+  }
+
+  get bytes(): number {
+    return this.end - this.start;
+  }
+
+  get freeBytes(): number {
+    return this.buf === null ? 0 : this.buf.length - this.bytes;
+  }
+
+  /** All input is used: the buffer can be reused. */
+  drop(): void {
+    if (this.buf !== null) this.buffers.give(this.buf);
+    this.forget();
+  }
+
+  /** All input is used. The buffer stays for the next input, unless it is lasting or longer than `keptBytes`. */
+  rewind(keptBytes: number): void {
+    if (this.buf !== null && (this.buf.length > keptBytes || isLasting(this.buf))) this.drop();
+    else this.start = this.end = 0;
+  }
+
+  /** As `drop`, while the buffer may still be in use. */
+  forget(): void {
+    this.buf = null;
+    this.start = this.end = 0;
+  }
+
+  /** Moves the input to the bytes before buf[at], where there must be room. Returns where it begins. */
+  moveInFrontOf(buf: Buffer, at: number): number {
+    const begin = at - this.bytes;
+    this.buf?.copy(buf, begin, this.start, this.end);
+    this.drop();
+    return begin;
+  }
+
+  /**
+   * Replaces the input by buf[start, end), which was parsed last. `frameBytes`: length of the frame that it begins with, 0 if unknown.
+   * `isBrief`: it will run in a moment.
+   */
+  keep(buf: Buffer, start: number, end: number, frameBytes: number, isBrief: boolean): void {
+    const length = end - start;
+    if (buf === this.buf) {
+      this.start = start;
+      // a short rest must not hold on to a long buffer
+      if (frameBytes > 0 || buf.length <= LONG_BYTES || length > buf.length >>> 1) return;
+    }
+    const into =
+      frameBytes > HUGE_FRAME_BYTES
+        ? newBuffer(length, frameBytes)
+        : this.buffers.take(Math.max(length, frameBytes), isBrief);
+    buf.copy(into, 0, start, end);
+    if (buf === this.buf) this.buffers.give(buf);
+    this.buf = into;
+    this.start = 0;
+    this.end = length;
+  }
+
+  /** Adds buf[start, end). `frameBytes`: as in `keep`. */
+  append(buf: Buffer, start: number, end: number, frameBytes: number): void {
+    const length = end - start;
+    if (this.buf === null || this.end + length > this.buf.length) this.makeRoom(length, frameBytes);
+    buf.copy(this.buf!, this.end, start, end);
+    this.end += length;
+  }
+
+  /** Reuses the buffer if half of it is used and it is not lasting; else takes one of the frame's length, or of twice the size. */
+  private makeRoom(length: number, frameBytes: number): void {
+    const { buf, start, end, bytes } = this;
+    const old = buf === null ? 0 : buf.length;
+    const reuses = buf !== null && bytes <= start && bytes + length <= old && !isLasting(buf);
+    const into = reuses ? buf : newBuffer(Math.max(bytes + length, bytes * 2 > old ? old * 2 : old), frameBytes);
+    buf?.copy(into, 0, start, end);
+    this.buf = into;
+    this.start = 0;
+    this.end = bytes;
+  }
+}

@@ -1,0 +1,100 @@
+/** Decides when the background thread sleeps while it writes a snapshot, so that workers get their cores and latches. */
+import { SAVE } from '../../engine/stats/save-state.ts';
+import { systemClock } from '../../env/clock.ts';
+import { type SnapshotPace, SnapshotStopped } from '../../storage/files/snapshot-writer.ts';
+import type { ShardAccess } from '../../storage/shard/shard-access.ts';
+import { FIRST_WORKER } from '../../storage/shard/shared-memory.ts';
+import type { SaveTask } from '../threads/background-tasks.ts';
+
+/** Sleep while a latch is busy. */
+const NAP_MS = 0.2;
+/**
+ * The thread sleeps for REST_MS after this much work. Otherwise the system gives it the core for up to 3 ms while a worker waits for one;
+ * a lower thread priority does not help. WORK_MS applies if a worker has run a batch within SERVED_MS: under light load p99 is then
+ * 1.2 ms during the first snapshot of a process, not 1.6 ms, and the snapshot takes up to two thirds longer.
+ */
+const WORK_MS = 0.1;
+const LONG_WORK_MS = 0.25;
+/** During a diskless synchronization the stream piles up for the replicas, so it must end soon. */
+const HURRIED_WORK_MS = 1;
+const SERVED_MS = 5;
+const REST_MS = 0.05;
+/** Longest sleep for rdb-key-save-delay before the setting and the request to stop are read again. */
+const DELAY_STEP_MS = 10;
+const MICROS_PER_MS = 1000;
+
+export class BackgroundPace implements SnapshotPace {
+  /** Keys in the files that are complete. */
+  keysBefore = 0;
+  isHurried = false;
+  private readonly access: ShardAccess;
+  private readonly thread: number;
+  private readonly workers: number;
+  private readonly saves: Float64Array;
+  private readonly sleepWord = new Int32Array(new SharedArrayBuffer(4));
+  /** When the thread slept last. */
+  private restedMs = 0;
+  /** Sum of the workers' heartbeats at the last check, and when it last changed. */
+  private beats = 0;
+  private servedMs = 0;
+
+  constructor(access: ShardAccess, { thread, shared, saves }: Pick<SaveTask, 'thread' | 'shared' | 'saves'>) {
+    this.access = access;
+    this.thread = thread;
+    this.workers = shared.mostWorkers;
+    this.saves = new Float64Array(saves);
+  }
+
+  readonly steadyMs = systemClock.steadyMs;
+
+  nap(): void {
+    this.sleep(NAP_MS);
+  }
+
+  private sleep(ms: number): void {
+    this.access.heartbeats.beat(this.thread, systemClock.monotonicMs());
+    Atomics.wait(this.sleepWord, 0, 0, ms);
+  }
+
+  /** Called again and again while the thread waits for replicas. Throws SnapshotStopped if the snapshot must end. */
+  whileWaiting(): void {
+    this.access.heartbeats.beat(this.thread, systemClock.monotonicMs());
+    if (this.saves[SAVE.stop] !== 0) throw new SnapshotStopped();
+  }
+
+  isSlow(): boolean {
+    return this.saves[SAVE.keyDelayMicros] > 0;
+  }
+
+  afterSlice(keys: number): void {
+    const { saves, access } = this;
+    saves[SAVE.keysDone] = this.keysBefore + keys;
+    saves[SAVE.keptBytes] = access.snapshotMemory.usedBytes();
+    access.admitWrites();
+    const begunMs = this.steadyMs();
+    const workedMs = begunMs - this.restedMs;
+    const leastMs = this.isHurried ? HURRIED_WORK_MS : WORK_MS;
+    if (workedMs > leastMs && (workedMs > LONG_WORK_MS || this.areClientsServed(begunMs))) {
+      this.sleep(REST_MS);
+      this.restedMs = this.steadyMs();
+    }
+    for (;;) {
+      if (saves[SAVE.stop] !== 0) throw new SnapshotStopped();
+      const leftMs = saves[SAVE.keyDelayMicros] / MICROS_PER_MS - (this.steadyMs() - begunMs);
+      if (leftMs <= 0) return;
+      this.sleep(Math.min(leftMs, DELAY_STEP_MS));
+    }
+  }
+
+  /** Has a worker run a batch within SERVED_MS? Each batch is a heartbeat. */
+  private areClientsServed(nowMs: number): boolean {
+    const { heartbeats } = this.access;
+    let beats = 0;
+    for (let worker = 0; worker < this.workers; worker++) beats += heartbeats.beats(FIRST_WORKER + worker);
+    if (beats !== this.beats) {
+      this.beats = beats;
+      this.servedMs = nowMs;
+    }
+    return nowMs - this.servedMs < SERVED_MS;
+  }
+}

@@ -1,0 +1,147 @@
+/** Tasks of the background thread: writes a snapshot into RDB files, and syncs files. */
+
+import { DurabilityRules } from '../../engine/api/durability-rules.ts';
+import { errnoOf, type Files, removeQuietly, systemFiles } from '../../env/files.ts';
+import { RdbFileWriter } from '../../storage/files/rdb-file-writer.ts';
+import { RdbOutput, type RdbSink } from '../../storage/files/rdb-output.ts';
+import { EntryTooLarge, RestoreOutput } from '../../storage/files/restore-output.ts';
+import {
+  releaseSnapshot,
+  type SnapshotOutput,
+  SnapshotStopped,
+  SnapshotWriter,
+} from '../../storage/files/snapshot-writer.ts';
+import { ShardAccess } from '../../storage/shard/shard-access.ts';
+import {
+  type SaveFile,
+  type SavePipe,
+  type SaveResult,
+  type SaveTask,
+  STOPPED,
+  type SyncResult,
+  type SyncTask,
+} from '../threads/background-tasks.ts';
+import { BackgroundPace } from './background-pace.ts';
+import { PipeSink } from './pipe-sink.ts';
+
+/** Writes all files of the task, or none. The snapshot is released when it returns. */
+export function runSave(task: SaveTask): SaveResult {
+  return saveInto(systemFiles, task);
+}
+
+/** Like runSave, with other files. */
+export function saveInto(files: Files, task: SaveTask): SaveResult {
+  const access = new ShardAccess(task.shared, task.thread, task.thread);
+  const result = new SaveRun(files, task, access).run();
+  access.mustHoldNothing();
+  return result;
+}
+
+/** Syncs files and folders. It runs on this thread because the others serve clients. */
+export function runSync({ fds, folders }: SyncTask): SyncResult {
+  let fd = -1;
+  try {
+    for (fd of fds) systemFiles.syncData(fd);
+    fd = -1;
+    for (const folder of folders) systemFiles.syncFolder(folder);
+    return { errno: 0, fd };
+  } catch (error) {
+    return { errno: errnoOf(error), fd };
+  }
+}
+
+class SaveRun {
+  private readonly files: Files;
+  private readonly task: SaveTask;
+  private readonly access: ShardAccess;
+  private readonly pace: BackgroundPace;
+  private readonly result: SaveResult = { problem: '', keys: 0, fileBytes: 0, longestSliceMs: 0, keptBytes: 0 };
+  /** Shards whose snapshot has not been released. */
+  private readonly captured = new Set<number>();
+  private open: RdbFileWriter | null = null;
+
+  constructor(files: Files, task: SaveTask, access: ShardAccess) {
+    this.files = files;
+    this.task = task;
+    this.access = access;
+    this.pace = new BackgroundPace(access, task);
+    for (const { shards } of task.files) for (const shard of shards) this.captured.add(shard);
+  }
+
+  run(): SaveResult {
+    const done: SaveFile[] = [];
+    try {
+      for (const file of this.task.files) {
+        if ('pipe' in file) this.writePipe(file);
+        else {
+          this.writeFile(file);
+          done.push(file);
+        }
+      }
+    } catch (error) {
+      if (error instanceof SnapshotStopped) this.result.problem = STOPPED;
+      else if (error instanceof Error && 'syscall' in error) this.result.problem = error.message;
+      else if (error instanceof EntryTooLarge) this.result.problem = error.message;
+      else throw error;
+      this.open?.abandon();
+      for (const { folder, finalName } of done) removeQuietly(this.files, `${folder}/${finalName}`);
+      const { latches, snapshots } = this.access;
+      for (const shard of this.captured)
+        releaseSnapshot({ latch: latches[shard], snapshot: snapshots[shard] }, this.pace);
+    }
+    return this.result;
+  }
+
+  private writeFile({ shards, folder, workingName, finalName }: SaveFile): void {
+    const file = new RdbFileWriter(this.files, `${folder}/${workingName}`);
+    this.open = file;
+    this.write(shards, this.beginFile(shards, file));
+    file.finish(folder, `${folder}/${finalName}`);
+    this.open = null;
+    this.result.fileBytes += file.bytes;
+  }
+
+  private writePipe(target: SavePipe): void {
+    const sink = new PipeSink(target, this.access, this.pace);
+    this.pace.isHurried = true;
+    const { shards, asCommands } = target;
+    this.write(shards, asCommands ? new RestoreOutput(sink, this.task.packs) : this.beginFile(shards, sink));
+    sink.finish();
+    this.result.fileBytes += sink.bytes;
+  }
+
+  private beginFile(shards: readonly number[], sink: RdbSink): RdbOutput {
+    const { task } = this;
+    const output = new RdbOutput(sink, task.packs, task.withChecksum);
+    for (const [name, value] of task.aux) output.aux(name, value);
+    if (shards.includes(0)) for (const code of task.libraries) output.library(code);
+    return output;
+  }
+
+  private write(shards: readonly number[], output: SnapshotOutput): void {
+    const { task, access, pace, result } = this;
+    const rules = new DurabilityRules(task.rules);
+    const writer = new SnapshotWriter(
+      output,
+      pace,
+      (db, buf, start, end) => rules.isNone(db, buf, start, end),
+      task.usage,
+    );
+    writer.forStock = task.forStock;
+    for (const shard of shards) {
+      this.captured.delete(shard);
+      writer.writeShard({
+        keyspace: access.spaces[shard],
+        latch: access.latches[shard],
+        snapshot: access.snapshots[shard],
+        roots: task.roots[shard],
+        deadlines: task.deadlines[shard],
+      });
+    }
+    output.end();
+    result.keys += writer.keys;
+    pace.keysBefore = result.keys;
+    result.keptBytes += writer.keptBytes;
+    result.longestSliceMs = Math.max(result.longestSliceMs, writer.longestSliceMs);
+  }
+}

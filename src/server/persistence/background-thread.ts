@@ -1,0 +1,93 @@
+/** The background thread, as the acceptor uses it. Its tasks are the exports of workers/background.ts. */
+import type { Piscina } from 'piscina';
+import type { Host } from '../../env/host.ts';
+import { threadUrl } from '../../env/thread-url.ts';
+import type { SaveResult, SaveTask, SyncResult, SyncTask, WarmUpTask } from '../threads/background-tasks.ts';
+
+export class BackgroundThread {
+  private readonly host: Host;
+  private pool: Piscina | null = null;
+  private starting: Promise<Piscina> | null = null;
+  /** Has it had a task? */
+  private isWarm = false;
+  /** 1: there is a real task, so the warm-up ends. */
+  private readonly warmUpEnded = new Int32Array(new SharedArrayBuffer(4));
+
+  constructor(host: Host) {
+    this.host = host;
+  }
+
+  /** Starts the thread, unless it runs. Throws an error with `syscall` if the system refuses; the next call tries again. */
+  async start(): Promise<Piscina> {
+    if (this.pool !== null) return this.pool;
+    this.starting ??= startThread(this.host);
+    try {
+      this.pool = await this.starting;
+      return this.pool;
+    } finally {
+      this.starting = null;
+    }
+  }
+
+  async save(task: SaveTask): Promise<SaveResult> {
+    return (await this.run(task, 'runSave')) as SaveResult;
+  }
+
+  async sync(task: SyncTask): Promise<SyncResult> {
+    return (await this.run(task, 'runSync')) as SyncResult;
+  }
+
+  private async run(task: SaveTask | SyncTask, name: string): Promise<unknown> {
+    this.isWarm = true;
+    Atomics.store(this.warmUpEnded, 0, 1);
+    return (await this.start()).run(task, { name });
+  }
+
+  /** Compiles the code of snapshots before one is needed (snapshot-warm-up.ts). Does nothing after the first task. */
+  async warmUp(): Promise<void> {
+    if (this.isWarm) return;
+    this.isWarm = true;
+    const task: WarmUpTask = { ended: this.warmUpEnded.buffer as SharedArrayBuffer };
+    await (await this.start()).run(task, { name: 'warmUpSnapshots' });
+  }
+}
+
+/** Node.js starts no thread in a folder that was removed. Paths do not depend on it: they begin with the setting `dir`. */
+function leaveMissingFolder(host: Host): void {
+  try {
+    // cwd() returns a cached path; chdir() asks the system
+    host.enterDirectory(process.cwd());
+  } catch {
+    host.enterDirectory('/');
+  }
+}
+
+async function startThread(host: Host): Promise<Piscina> {
+  leaveMissingFolder(host);
+  let pool: Piscina | null = null;
+  let fail: (error: Error) => void = () => {};
+  const failure = new Promise<never>((_, reject) => {
+    fail = reject;
+  });
+  try {
+    const { Piscina } = await import('piscina');
+    pool = new Piscina({
+      filename: threadUrl('background').href,
+      minThreads: 1,
+      maxThreads: 1,
+      trackUnmanagedFds: false,
+    });
+    // the pool replaces a thread that has failed, so several errors can come, also after destroy()
+    pool.on('error', fail);
+    host.atExit(() => void pool?.destroy());
+    // an empty task shows that the thread runs
+    await Promise.race([pool.run({ fds: [], folders: [] } satisfies SyncTask, { name: 'runSync' }), failure]);
+  } catch (error) {
+    void pool?.destroy();
+    const message = `the background thread cannot start: ${(error as Error).message}`;
+    throw Object.assign(new Error(message), { syscall: 'thread' });
+  }
+  // from now on an error ends the process
+  pool.off('error', fail);
+  return pool;
+}

@@ -1,0 +1,201 @@
+/**
+ * Where the data lives on disk: finds or creates the data set, recovers it, loads it through the workers and opens the journals. Used by
+ * the acceptor at the start, in the order of the methods: open, recover, load, takeOver.
+ */
+
+import { resolve } from 'node:path';
+import type { SettingsStore } from '../../config/settings-store.ts';
+import { enumWord } from '../../config/settings-table.ts';
+import type { Log } from '../../engine/stats/log.ts';
+import { systemFiles } from '../../env/files.ts';
+import type { Host } from '../../env/host.ts';
+import { placeOfFields, type StreamPlace } from '../../storage/backlog/stream-place.ts';
+import {
+  createDataSet,
+  type DataSet,
+  DataSetError,
+  type Place,
+  readDataSet,
+  sweepReplaced,
+  sweepShard,
+  TOP_MANIFEST,
+} from '../../storage/files/data-set.ts';
+import { readAuxFields } from '../../storage/files/rdb-aux.ts';
+import { cutShards, type RecoveredShard, scanOrders, startOf } from '../../storage/files/recovery.ts';
+import {
+  findRedisJournal,
+  findRedisSnapshot,
+  knowsRedisFiles,
+  type RedisData,
+} from '../../storage/files/redis-files.ts';
+import { type JournalMemory, openJournal } from '../../storage/journal/journal-memory.ts';
+import type { ShardAccess } from '../../storage/shard/shard-access.ts';
+import type { Supervisor } from '../threads/supervisor.ts';
+import { writeDataSet } from './data-set-writer.ts';
+import { claimFolder } from './folder-claim.ts';
+import { wantedPolicies } from './journal-switch.ts';
+import { loadRdbFile, replayShards, scanShards } from './load-requests.ts';
+import { type LoadTotals, loadRedisData } from './redis-takeover.ts';
+import { takeSavedPlace } from './saved-place.ts';
+import type { Snapshots } from './snapshots.ts';
+
+/** The place of the data set by the current settings. */
+export function placeOf(settings: SettingsStore): Place {
+  const parent = resolve(settings.path('dir'));
+  const folder = resolve(parent, settings.path('appenddirname'));
+  return { files: systemFiles, parent, folder, prefix: settings.path('appendfilename') };
+}
+
+export class DataDirectory {
+  readonly place: Place;
+  /** Where the loaded data is in a replication history, if the files tell. */
+  streamPlace: StreamPlace | null = null;
+  /** The data is in the folder of a Raft group. Older files are not read. */
+  skipsFiles = false;
+  private readonly settings: SettingsStore;
+  private readonly log: Log;
+  private readonly host: Host;
+  private dataSet: DataSet | null = null;
+  /** Files of a Redis server that are to be taken over. */
+  private redis: RedisData | null = null;
+  private recovered: RecoveredShard[] = [];
+
+  constructor(settings: SettingsStore, log: Log, host: Host) {
+    this.settings = settings;
+    this.log = log;
+    this.host = host;
+    this.place = placeOf(settings);
+  }
+
+  /**
+   * Returns the number of shards: that of the data set, or `wished` if there is none. `insists`: refuses a data set with another
+   * number. Throws if the data set cannot be read.
+   */
+  open(wished: number, insists: boolean): number {
+    if (this.skipsFiles) return wished;
+    // a new Raft group takes over what it finds, and makes no data set
+    const hasRaft = this.settings.flag('raft');
+    if (!hasRaft && !this.settings.flag('appendonly')) return wished;
+    const inUse = hasRaft && !systemFiles.exists(this.place.folder) ? null : claimFolder(this.place, this.host);
+    if (inUse !== null) throw new DataSetError(inUse);
+    this.dataSet = readDataSet(this.place);
+    if (!this.settings.flag('appendonly')) this.refuseTwoSources();
+    this.redis = this.findRedisData();
+    if (this.redis !== null) {
+      this.dataSet = null;
+      return wished;
+    }
+    if (this.dataSet === null) {
+      if (hasRaft) return wished;
+      this.dataSet = createDataSet(this.place, wished, this.isStriped);
+    } else if (insists && this.dataSet.shards !== wished) {
+      throw new DataSetError(
+        `The data set in ${this.place.folder} has ${this.dataSet.shards} shards, the setting shards says ${wished}. ` +
+          'Their number is fixed when the data set is created.',
+      );
+    }
+    if (this.isStriped && (hasRaft || this.settings.flag('cluster-ports'))) {
+      throw new DataSetError(
+        `The data set in ${this.place.folder} was made in cluster mode, so raft and cluster-ports cannot use it. ` +
+          'Start without them, run SAVE, stop, and move the folder away. The next start loads the snapshot.',
+      );
+    }
+    return this.dataSet.shards;
+  }
+
+  /** After `open`: the map of slots to shards (createSlotMap). A data set keeps the one that it was made with. */
+  get isStriped(): boolean {
+    return this.dataSet === null ? this.settings.flag('cluster-enabled') : this.dataSet.isStriped === true;
+  }
+
+  /** A new Raft group reads the old files once, so it must not guess which ones are current. */
+  private refuseTwoSources(): void {
+    const { place, snapshotPath } = this;
+    if (!systemFiles.exists(snapshotPath) || (this.dataSet === null && findRedisJournal(place) === null)) return;
+    throw new DataSetError(
+      `There are append-only files and ${snapshotPath}. To take over the append-only files, set appendonly yes. ` +
+        'To take over the snapshot, move them away.',
+    );
+  }
+
+  /** The Redis files to load in place of the data set, if any. Throws if the settings do not decide between them. */
+  private findRedisData(): RedisData | null {
+    const { place, settings } = this;
+    if (this.dataSet === null) return findRedisJournal(place) ?? findRedisSnapshot(place.files, this.snapshotPath);
+    if (knowsRedisFiles(place)) return null;
+    if (enumWord('changed-redis-files', settings.number('changed-redis-files')) === 'load')
+      return findRedisJournal(place);
+    throw new DataSetError(
+      `The Redis files in ${place.folder} are not those that were taken over into ${TOP_MANIFEST}: a Redis server has run there ` +
+        'since, or they were put there. To keep the data of Skein, move them away. To load them and put the data of Skein ' +
+        'aside, set `changed-redis-files load`.',
+    );
+  }
+
+  private get snapshotPath(): string {
+    return resolve(this.place.parent, this.settings.path('dbfilename'));
+  }
+
+  get hasDataSet(): boolean {
+    return this.dataSet !== null;
+  }
+
+  /** Checks the journal files, cuts them to the greatest consistent cut and opens the journals. Throws if data is damaged. */
+  async recover(supervisor: Supervisor, access: ShardAccess, memory: JournalMemory): Promise<void> {
+    if (this.dataSet === null) return;
+    const scans = await scanShards(scanOrders(this.place, this.dataSet), supervisor, access);
+    this.recovered = cutShards(this.place, scans, {
+      loadTruncated: this.settings.flag('aof-load-truncated'),
+      warn: (text) => this.log.line('warning', text),
+    });
+    if (memory.feedsRounds) return;
+    for (let shard = 0; shard < memory.shards; shard++) sweepShard(this.place, shard);
+    sweepReplaced(this.place);
+    const policies = wantedPolicies(this.settings, memory.shards);
+    for (const shard of this.recovered) openJournal(memory, shard.shard, startOf(shard, policies[shard.shard]));
+    this.streamPlace = takeSavedPlace(this.place, memory, this.settings.number('databases'));
+  }
+
+  /** Loads the data set, or the Redis files, or else `dbfilename`. Returns the key counts of RDB files, if it loaded any. */
+  async load(supervisor: Supervisor, access: ShardAccess): Promise<LoadTotals | null> {
+    const { settings, log } = this;
+    const checksSums = settings.flag('rdbchecksum');
+    const loaders = { supervisor, access, log };
+    if (this.redis !== null) {
+      const onError = enumWord('propagation-error-behavior', settings.number('propagation-error-behavior'));
+      const loadTruncated = settings.flag('aof-load-truncated');
+      return loadRedisData(this.redis, { checksSums, loadTruncated, failureStops: onError === 'panic' }, loaders);
+    }
+    if (this.dataSet !== null) {
+      await replayShards(this.recovered, loaders);
+      return null;
+    }
+    const path = this.snapshotPath;
+    if (this.skipsFiles || !systemFiles.exists(path)) return null;
+    this.streamPlace = placeOfFields(readAuxFields(systemFiles, path), settings.number('databases'));
+    // in a history, only a DEL of the master removes a key
+    return loadRdbFile(path, { checksSums, keepsExpired: this.streamPlace !== null }, loaders);
+  }
+
+  /** Writes loaded Redis data, if any, as a new data set and opens its journals. Throws like `recover`. */
+  async takeOver(
+    supervisor: Supervisor,
+    access: ShardAccess,
+    memory: JournalMemory,
+    snapshots: Snapshots,
+  ): Promise<void> {
+    if (this.redis === null || memory.feedsRounds) return;
+    this.redis = null;
+    const shards = access.spaces.length;
+    const written = await writeDataSet(this.place, memory, snapshots, () => {});
+    if (typeof written === 'string') throw new DataSetError(`The data taken over cannot be written: ${written}`);
+    const { keys, fileBytes, aside } = written;
+    this.dataSet = written.dataSet;
+    this.log.line(
+      'notice',
+      `Data taken over: ${keys} keys in ${shards} shards, ${fileBytes} bytes. The Redis files are unchanged.`,
+    );
+    if (aside !== null) this.log.line('warning', `The previous data of Skein is now in ${aside}`);
+    await this.recover(supervisor, access, memory);
+  }
+}

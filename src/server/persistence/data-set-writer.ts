@@ -1,0 +1,52 @@
+/** Writes memory as a new data set: for each shard a snapshot as its base, and an empty increment. */
+import { type ManifestFile, rdbBaseFileName } from '../../storage/files/aof-manifest.ts';
+import { beginMaking, type DataSet, finishMaking, type Place, type Sharding } from '../../storage/files/data-set.ts';
+import { type HiddenData, type Snapshots, WORKING_NAME } from './snapshots.ts';
+
+export interface WrittenDataSet {
+  dataSet: DataSet;
+  /** Where the previous data set is now; null: there was none. */
+  aside: string | null;
+  keys: number;
+  fileBytes: number;
+}
+
+/**
+ * Writes the data set and moves it to its place. Calls `started` after the cut. No journal may be open. Returns a text if it failed;
+ * throws system errors.
+ */
+export async function writeDataSet(
+  place: Place,
+  sharding: Sharding,
+  snapshots: Snapshots,
+  started: () => void,
+): Promise<WrittenDataSet | string> {
+  const written = await writeBases(place, sharding.shards, snapshots, started);
+  if (typeof written === 'string') return written;
+  return { ...finishMaking(place, sharding, written.bases), keys: written.keys, fileBytes: written.fileBytes };
+}
+
+/** Writes only the bases, under the working name of the data set. `finishMaking` or `finishReplacing` must follow. */
+export async function writeBases(
+  place: Place,
+  shards: number,
+  snapshots: Snapshots,
+  started: () => void,
+  hidden: HiddenData | null = null,
+): Promise<{ bases: ManifestFile[]; keys: number; fileBytes: number } | string> {
+  const folders = beginMaking(place, shards);
+  const base = { name: rdbBaseFileName(place.prefix, 1), sequence: 1 };
+  const cut = await snapshots.cut(() => true, hidden);
+  if (cut === null) throw new Error('data set: there was no cut');
+  started();
+  const files = folders.map((folder, shard) => ({
+    shards: [shard],
+    folder,
+    workingName: WORKING_NAME,
+    finalName: base.name,
+  }));
+  const { problem, keys, fileBytes } = await snapshots.write(cut, files, false);
+  if (problem !== '') return problem;
+  const bases = folders.map(() => base);
+  return { bases, keys, fileBytes };
+}

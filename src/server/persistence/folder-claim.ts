@@ -1,0 +1,73 @@
+/**
+ * Ensures that one server at a time uses a data set. The server listens on an abstract Unix socket whose name contains the directory.
+ * Only one process of a machine can have that name; it needs no file and disappears with the process. Servers in other network
+ * namespaces, or on other machines with a shared disk, are not detected.
+ */
+import { mkdirSync, statSync } from 'node:fs';
+import net from 'node:net';
+import { basename } from 'node:path';
+import { crc32 } from 'node:zlib';
+import type { Host } from '../../env/host.ts';
+import type { Place } from '../../storage/files/data-set.ts';
+import { CLAIMS, PROCESS } from '../../storage/shard/shared-memory.ts';
+
+/** Why the journal files cannot be used where `isClaimed` is false. */
+export const ELSEWHERE = 'the journal is in another folder, because the setting dir has changed since';
+
+/** They stay open until their servers end. */
+const held = new Set<net.Server>();
+
+/** Two paths to the same directory give the same name. */
+function nameOf({ parent, folder }: Pick<Place, 'parent' | 'folder'>): string {
+  mkdirSync(parent, { recursive: true });
+  const { dev, ino } = statSync(parent, { bigint: true });
+  return `skein:${dev}:${ino}:${basename(folder)}`;
+}
+
+/** Claims a place unless this process has it already. Returns null, or why it cannot. `process`: the process words. */
+export function claimOnce(process: Int32Array, place: Place, host: Host): string | null {
+  const number = claimNumber(place);
+  if (!process.subarray(PROCESS.claims, PROCESS.claims + CLAIMS).includes(number)) {
+    const problem = claimFolder(place, host);
+    if (problem !== null) return problem;
+  }
+  noteClaim(process, number);
+  return null;
+}
+
+/** Notes for all threads that this process has claimed a place, and now uses it. After CLAIMS places it is only noted as used. */
+export function noteClaim(process: Int32Array, number: number): void {
+  for (let at = PROCESS.claims; at < PROCESS.claims + CLAIMS; at++) {
+    const there = Atomics.compareExchange(process, at, 0, number);
+    if (there === 0 || there === number) break;
+  }
+  process[PROCESS.claimedPlace] = number;
+}
+
+/** Is this the place that the process uses now? Its journal, if any, is there. */
+export function isClaimed(process: Int32Array, place: Place): boolean {
+  return process[PROCESS.claimedPlace] === claimNumber(place);
+}
+
+/** Identifies a place in shared memory. Never 0. */
+export function claimNumber(place: Place): number {
+  return crc32(nameOf(place)) | 1;
+}
+
+/** Claims a place until the server ends. Returns null, or why it cannot. */
+export function claimFolder(place: Pick<Place, 'parent' | 'folder'>, host: Pick<Host, 'atExit'>): string | null {
+  if (process.platform !== 'linux') return null;
+  const server = net.createServer((socket) => socket.destroy());
+  server.unref();
+  // `listen` takes the name before it returns; its error event comes later
+  server.on('error', () => {});
+  server.listen(`\0${nameOf(place)}`);
+  if (!server.listening)
+    return `The data in ${place.folder} are in use by another server. Stop it, or choose another dir.`;
+  held.add(server);
+  host.atExit(() => {
+    held.delete(server);
+    server.close();
+  });
+  return null;
+}

@@ -1,0 +1,115 @@
+/** DEBUG RELOAD and DEBUG LOADAOF: empties memory and replays the journal files. */
+
+import type { SettingsStore } from '../../config/settings-store.ts';
+import { systemFiles } from '../../env/files.ts';
+import { pause } from '../../env/pauses.ts';
+import { type Place, readDataSet, readShardManifest, removeDataSet, shardFiles } from '../../storage/files/data-set.ts';
+import { Journal } from '../../storage/journal/journal.ts';
+import { JournalControl } from '../../storage/journal/journal-control.ts';
+import { type JournalMemory, POLICY, type Policy } from '../../storage/journal/journal-memory.ts';
+import type { ShardAccess } from '../../storage/shard/shard-access.ts';
+import { SHARD_F64, STATE } from '../../storage/shard/shared-memory.ts';
+import { underAllLatchesSoon } from '../threads/all-latches.ts';
+import type { ReplayRequest } from '../threads/thread-messages.ts';
+import { placeOf } from './data-directory.ts';
+import { lockDataSet, unlockDataSet, WORK } from './data-set-lock.ts';
+import { ELSEWHERE, isClaimed } from './folder-claim.ts';
+import { CANNOT_WRITE, turnJournalOffSoon, turnJournalOnSoon } from './journal-switch.ts';
+import { writeOutJournals } from './journal-write-out.ts';
+import { type Loaders, replayShards } from './load-requests.ts';
+import { switchMemoryRules } from './memory-rule-switch.ts';
+import type { Snapshots } from './snapshots.ts';
+
+const LOCK_POLL_MS = 2;
+
+export interface ReloadParts extends Loaders {
+  settings: SettingsStore;
+  memory: JournalMemory;
+  snapshots: Snapshots;
+  /** DEBUG LOADAOF. */
+  loadsAof: boolean;
+}
+
+/**
+ * Returns null, or why it was not possible. With the journal off, DEBUG RELOAD writes one into a folder of its own and removes it
+ * afterwards; DEBUG LOADAOF loads what BGREWRITEAOF has written, if anything.
+ */
+export async function reloadJournals(parts: ReloadParts): Promise<string | null> {
+  const { access, snapshots } = parts;
+  for (let work = 0; (work = lockDataSet(access.process, WORK.reload)) !== 0; await pause(LOCK_POLL_MS))
+    if (work === WORK.rewrite) await snapshots.stop();
+  const setLoading = (on: boolean) => underAllLatchesSoon(access, () => access.setState(STATE.loading, on));
+  try {
+    await setLoading(true);
+    switchMemoryRules(access, '');
+    const problem = await reloadLocked(parts);
+    switchMemoryRules(access, parts.settings.text('memory-rule'));
+    await setLoading(false);
+    return problem;
+  } finally {
+    unlockDataSet(access.process);
+  }
+}
+
+async function reloadLocked(parts: ReloadParts): Promise<string | null> {
+  const { settings, access, memory, loadsAof } = parts;
+  const isOn = new JournalControl(memory).policy(0) !== POLICY.none;
+  // not the place of the start: `dir` may have changed since
+  const home = placeOf(settings);
+  const written = !isOn && loadsAof ? readDataSet(home) : null;
+  if (isOn && !isClaimed(access.process, home)) return ELSEWHERE;
+  if (written !== null && written.shards !== memory.shards) return `the data set has ${written.shards} shards`;
+  if (written !== null && (written.isStriped === true) !== memory.isStriped)
+    return 'the data set has another map of slots';
+  const place = isOn || written !== null ? home : { ...home, folder: `${home.folder}.reload` };
+  const isTemporary = place !== home;
+  let problem: string | null = null;
+  if (isTemporary)
+    problem = await turnJournalOnSoon(place, access, memory, new Array<Policy>(memory.shards).fill(POLICY.no));
+  // memory is emptied next: everything must be in the files
+  if (problem === null && !writeOutJournals(memory)) problem = CANNOT_WRITE;
+  if (problem === null) {
+    const files = currentFiles(place, memory, written === null);
+    await empty(access);
+    await replayShards(files, parts);
+  }
+  if (isTemporary) {
+    await turnJournalOffSoon(access, memory);
+    removeDataSet(place);
+  }
+  return problem;
+}
+
+/** Replaces memory by what the open journals have written. The caller has the lock of the data set, and has set STATE.loading. */
+export async function replayOpenJournals(
+  settings: SettingsStore,
+  memory: JournalMemory,
+  loaders: Loaders,
+): Promise<void> {
+  writeOutJournals(memory);
+  const files = currentFiles(placeOf(settings), memory, true);
+  await empty(loaders.access);
+  await replayShards(files, loaders);
+}
+
+/** Removes all keys of all databases. */
+async function empty(access: ShardAccess): Promise<void> {
+  await underAllLatchesSoon(access, () => {
+    for (const versions of access.versions) versions.reset();
+    for (const space of access.spaces) for (let db = 0; db < space.rootCount; db++) space.flush(db);
+    // records are replayed at time 0, and the time of a shard never runs backwards
+    for (const header of access.headers) header.f64[SHARD_F64.newestMs] = 0;
+  });
+}
+
+/** The files that each shard's manifest names. `areOpen`: the last one is read up to what the journal has written. */
+function currentFiles(place: Place, memory: JournalMemory, areOpen: boolean): ReplayRequest[] {
+  return Array.from({ length: memory.shards }, (_, shard) => {
+    const files = shardFiles(place, shard, readShardManifest(place, shard)).map(({ path }) => ({
+      path,
+      end: Number.POSITIVE_INFINITY,
+    }));
+    if (areOpen) files[files.length - 1].end = new Journal(memory, shard, systemFiles).fileBytes();
+    return { shard, files };
+  });
+}

@@ -1,0 +1,138 @@
+/**
+ * New journal files after a failed fsync (rule "a failed fsync is final"). The system may have dropped bytes of the old files, so all
+ * data is written from memory into new ones. Until those are in use, writes are refused and reads are served.
+ *
+ * If any shard or rule has the policy `always`, this is not done: clients may have replies for writes that only the old files hold.
+ * Writes then stay refused until a restart, which loads what the disk has.
+ *
+ *   lock     no other work on the data set
+ *   bases    the background thread writes all data; writes are refused meanwhile, so nothing is missing later
+ *   switch   under all latches: the new files replace the old ones, and the journals go on in new increments
+ *
+ * Invariant 1: after a crash at any point a start finds the old files, as far as the disk has them, or the complete new ones.
+ */
+
+import type { SettingsStore } from '../../config/settings-store.ts';
+import type { Log } from '../../engine/stats/log.ts';
+import { closeQuietly, systemFiles } from '../../env/files.ts';
+import type { Host } from '../../env/host.ts';
+import type { ManifestFile } from '../../storage/files/aof-manifest.ts';
+import { DamageError } from '../../storage/files/damage.ts';
+import { dropUnfinished, finishReplacing, isHalfPlaced, type Place } from '../../storage/files/data-set.ts';
+import { recoverShards, startOf } from '../../storage/files/recovery.ts';
+import { JournalControl } from '../../storage/journal/journal-control.ts';
+import { JOURNAL_STATE, type JournalMemory, JournalWords, openJournal } from '../../storage/journal/journal-memory.ts';
+import type { ShardAccess } from '../../storage/shard/shard-access.ts';
+import { STATE } from '../../storage/shard/shared-memory.ts';
+import { underAllLatchesSoon } from '../threads/all-latches.ts';
+import { placeOf } from './data-directory.ts';
+import { lockDataSet, unlockDataSet, WORK } from './data-set-lock.ts';
+import { writeBases } from './data-set-writer.ts';
+import { isClaimed } from './folder-claim.ts';
+import { promisesAlways, wantedPolicies } from './journal-switch.ts';
+import type { Snapshots } from './snapshots.ts';
+
+const RETRY_MS = 1000;
+
+export interface RenewalParts {
+  host: Host;
+  settings: SettingsStore;
+  access: ShardAccess;
+  memory: JournalMemory;
+  snapshots: Snapshots;
+  log: Log;
+}
+
+export class JournalRenewal {
+  private readonly parts: RenewalParts;
+  private readonly control: JournalControl;
+  private running = false;
+  /** The last problem in the log. */
+  private lastProblem = '';
+
+  constructor(parts: RenewalParts) {
+    this.parts = parts;
+    this.control = new JournalControl(parts.memory);
+  }
+
+  /** Called after a failed sync. Tries once a second until the journals go on, or cannot. */
+  begin(): void {
+    if (this.running) return;
+    this.running = true;
+    this.lastProblem = '';
+    this.parts.host.watch(this.retry());
+  }
+
+  private readonly retry = async (): Promise<void> => {
+    if (!this.isPossible()) {
+      this.running = false;
+      return;
+    }
+    const problem = await this.attempt();
+    if (problem !== null && problem !== this.lastProblem) {
+      this.lastProblem = problem;
+      this.parts.log.line('warning', `The journal cannot be written to new files: ${problem}`);
+    }
+    // also after success: another sync may have failed meanwhile
+    this.parts.host.after(RETRY_MS, () => this.parts.host.watch(this.retry())).unref();
+  };
+
+  private isPossible(): boolean {
+    const { access, settings, memory } = this.parts;
+    if ((this.control.state & JOURNAL_STATE.syncFailed) === 0 || (access.stateBits() & STATE.shuttingDown) !== 0)
+      return false;
+    const place = placeOf(settings);
+    return (
+      settings.flag('appendonly') &&
+      !promisesAlways(access, memory) &&
+      isClaimed(access.process, place) &&
+      !isHalfPlaced(place)
+    );
+  }
+
+  /** Returns null if it succeeded, or if other work has the data set. */
+  private async attempt(): Promise<string | null> {
+    const { access, snapshots } = this.parts;
+    if (snapshots.running || lockDataSet(access.process, WORK.renewal) !== 0) return null;
+    const place = placeOf(this.parts.settings);
+    try {
+      return await this.renew(place);
+    } catch (error) {
+      if (!(error instanceof DamageError) && !(error instanceof Error && 'syscall' in error)) throw error;
+      return error.message;
+    } finally {
+      dropUnfinished(place);
+      unlockDataSet(access.process);
+    }
+  }
+
+  private async renew(place: Place): Promise<string | null> {
+    const { access, memory, snapshots } = this.parts;
+    const written = await writeBases(place, memory.shards, snapshots, () => {});
+    if (typeof written === 'string') return written;
+    let failure: unknown = null;
+    await underAllLatchesSoon(access, () => {
+      try {
+        this.switchFiles({ ...place, files: systemFiles }, written.bases);
+      } catch (error) {
+        failure = error; // the latches must be released first
+      }
+    });
+    if (failure !== null) throw failure;
+    return null;
+  }
+
+  /** Called under all latches. */
+  private switchFiles(place: Place, bases: readonly ManifestFile[]): void {
+    const { settings, memory } = this.parts;
+    const words = Array.from({ length: memory.shards }, (_, shard) => new JournalWords(memory, shard));
+    const starts = words.map((one) => one.loadHead());
+    const oldFds = words.map(({ i32, fd }) => i32[fd]);
+    const dataSet = finishReplacing(place, memory, bases, starts);
+    const policies = wantedPolicies(settings, memory.shards);
+    for (const shard of recoverShards(place, dataSet, { loadTruncated: false, warn() {} }))
+      openJournal(memory, shard.shard, startOf(shard, policies[shard.shard]));
+    for (const fd of oldFds) if (fd >= 0) closeQuietly(systemFiles, fd);
+    this.control.clearErrors();
+  }
+}

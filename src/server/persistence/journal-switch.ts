@@ -1,0 +1,157 @@
+/**
+ * Turns the journal on and off while the server runs (CONFIG SET appendonly). To turn it on, a new data set with the contents of memory is
+ * written under the latches of all shards. It replaces the old one, which lacks the writes since the journal was turned off.
+ */
+import type { SettingsStore } from '../../config/settings-store.ts';
+import { enumWord } from '../../config/settings-table.ts';
+import { DurabilityRules } from '../../engine/api/durability-rules.ts';
+import { closeQuietly, systemFiles } from '../../env/files.ts';
+import { type Place, replaceDataSet } from '../../storage/files/data-set.ts';
+import { recoverShards, startOf } from '../../storage/files/recovery.ts';
+import { Journal } from '../../storage/journal/journal.ts';
+import { JournalControl } from '../../storage/journal/journal-control.ts';
+import {
+  type JournalMemory,
+  JournalWords,
+  openJournal,
+  POLICY,
+  type Policy,
+} from '../../storage/journal/journal-memory.ts';
+import { journalPolicies } from '../../storage/journal/journal-policies.ts';
+import { DURABILITY_RULES, rulesText } from '../../storage/shard/rules-text.ts';
+import type { ShardAccess } from '../../storage/shard/shard-access.ts';
+import { underAllLatches, underAllLatchesSoon } from '../threads/all-latches.ts';
+import { dumpKeyspace, dumpLibraries } from './keyspace-dump.ts';
+
+export const CANNOT_WRITE = 'the journal cannot be written';
+
+/** The policies of the settings, as if `appendonly` were yes. */
+export function wantedPolicies(settings: SettingsStore, shards: number): Policy[] {
+  return journalPolicies({
+    appendonly: true,
+    appendfsync: enumWord('appendfsync', settings.number('appendfsync')),
+    shardPolicies: settings.text('shard-appendfsync'),
+    shards,
+  });
+}
+
+/** Turns the journal on with a new data set in `place`. `libraries` is called under all latches. Returns null, or why it failed. */
+export function turnJournalOn(
+  place: Place,
+  access: ShardAccess,
+  memory: JournalMemory,
+  policies: Policy[],
+  libraries: () => string[],
+): string | null {
+  try {
+    underAllLatches(access, () => {
+      const rules = new DurabilityRules(rulesText(access.process, DURABILITY_RULES));
+      writeAndOpen(place, access, memory, policies, rules, libraries());
+    });
+    return null;
+  } catch (error) {
+    return undo(access, memory, error);
+  }
+}
+
+/**
+ * The same for a reload by the acceptor, whose event loop keeps running meanwhile. Includes keys whose durability rule is `none`, and no
+ * function libraries, because a reload keeps them in memory.
+ */
+export async function turnJournalOnSoon(
+  place: Place,
+  access: ShardAccess,
+  memory: JournalMemory,
+  policies: Policy[],
+): Promise<string | null> {
+  try {
+    await underAllLatchesSoon(access, () => writeAndOpen(place, access, memory, policies, new DurabilityRules(''), []));
+    return null;
+  } catch (error) {
+    return undo(access, memory, error);
+  }
+}
+
+function undo(access: ShardAccess, memory: JournalMemory, error: unknown): string {
+  setAll(memory, POLICY.none);
+  for (const latch of access.latches) if (latch.held()) latch.release();
+  return (error as Error).message;
+}
+
+function writeAndOpen(
+  where: Place,
+  access: ShardAccess,
+  memory: JournalMemory,
+  policies: Policy[],
+  rules: DurabilityRules,
+  libraries: readonly string[],
+): void {
+  const place = { ...where, files: systemFiles };
+  const journals = allJournals(memory);
+  // positions never restart, because replies may wait for them
+  const starts = journals.map((journal) => journal.head());
+  const dataSet = replaceDataSet(
+    place,
+    memory,
+    (shard, writer) => {
+      if (shard === 0) dumpLibraries(libraries, writer);
+      dumpKeyspace(access.spaces[shard], writer, rules);
+    },
+    starts,
+  );
+  const shards = recoverShards(place, dataSet, { loadTruncated: false, warn() {} });
+  for (const shard of shards) openJournal(memory, shard.shard, startOf(shard, policies[shard.shard]));
+}
+
+function allJournals(memory: JournalMemory): Journal[] {
+  return Array.from({ length: memory.shards }, (_, shard) => new Journal(memory, shard, systemFiles));
+}
+
+function setAll(memory: JournalMemory, policy: Policy): void {
+  const control = new JournalControl(memory);
+  for (let shard = 0; shard < memory.shards; shard++) control.setPolicy(shard, policy);
+}
+
+/**
+ * Turns the journal off once everything published is written and synced. If the disk refuses, the files are closed as they are, and what
+ * they lack is in memory only. If a shard or rule has the policy `always`, the journal stays on. Returns null, or why it stays on.
+ */
+export function turnJournalOff(access: ShardAccess, memory: JournalMemory): string | null {
+  let closed = false;
+  underAllLatches(access, () => {
+    closed = close(memory);
+    if (closed || promisesAlways(access, memory)) return;
+    closeUnwritten(memory);
+    closed = true;
+  });
+  return closed ? null : CANNOT_WRITE;
+}
+
+/** The same for the acceptor, if the files are not needed any more. */
+export async function turnJournalOffSoon(access: ShardAccess, memory: JournalMemory): Promise<void> {
+  await underAllLatchesSoon(access, () => {
+    if (!close(memory)) closeUnwritten(memory);
+  });
+}
+
+function close(memory: JournalMemory): boolean {
+  return new JournalControl(memory).closeJournals(allJournals(memory), systemFiles);
+}
+
+/** Has any shard or rule the policy `always`? */
+export function promisesAlways(access: ShardAccess, memory: JournalMemory): boolean {
+  const control = new JournalControl(memory);
+  for (let shard = 0; shard < memory.shards; shard++) if (control.policy(shard) === POLICY.always) return true;
+  return new DurabilityRules(rulesText(access.process, DURABILITY_RULES)).hasAlways;
+}
+
+/** Closes the files without writing the rest. Called under all latches. */
+export function closeUnwritten(memory: JournalMemory): void {
+  const words = Array.from({ length: memory.shards }, (_, shard) => new JournalWords(memory, shard));
+  const fds = words.map(({ i32, fd }) => i32[fd]);
+  words.forEach((one, shard) => {
+    openJournal(memory, shard, { position: one.loadHead(), fd: -1, fileBytes: 0, salt: 0, policy: POLICY.none });
+  });
+  for (const fd of fds) if (fd >= 0) closeQuietly(systemFiles, fd);
+  new JournalControl(memory).clearErrors();
+}

@@ -1,0 +1,25 @@
+/** Writes out journals when no other thread will: at the end of the process, and before the files are read again. */
+import { systemClock } from '../../env/clock.ts';
+import { systemFiles } from '../../env/files.ts';
+import { Journal } from '../../storage/journal/journal.ts';
+import { JournalControl } from '../../storage/journal/journal-control.ts';
+import type { JournalMemory } from '../../storage/journal/journal-memory.ts';
+
+const MAX_WAIT_MS = 1000;
+
+/**
+ * Writes everything published to the files. Blocks the thread, for at most a second if another thread is in the middle of a write or
+ * has died in one. Returns false if something could not be written.
+ */
+export function writeOutJournals(memory: JournalMemory): boolean {
+  const control = new JournalControl(memory);
+  const journals = Array.from({ length: memory.shards }, (_, shard) => new Journal(memory, shard, systemFiles));
+  const endMs = systemClock.steadyMs() + MAX_WAIT_MS;
+  for (;;) {
+    let left = false;
+    for (const journal of journals) left = (journal.enabled && journal.undrained() && !journal.drain()) || left;
+    if (!left) return true;
+    if (control.state !== 0 || systemClock.steadyMs() > endMs) return false;
+    control.nap();
+  }
+}

@@ -1,0 +1,80 @@
+/** Writes the keys of a shard as journal records. */
+import type { DurabilityRules } from '../../engine/api/durability-rules.ts';
+import type { BaseWriter } from '../../storage/files/journal-file.ts';
+import { TYPE_STRING } from '../../storage/keyspace/entry.ts';
+import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
+import { payloadOf } from '../../storage/keyspace/rdb-payload.ts';
+
+/** Takes the records: a base file, or a journal in use. */
+export type RecordSink = Pick<BaseWriter, 'journal' | 'next'>;
+
+/**
+ * Records each key, except those that `rules` leave out, as the command that creates it. Called under the shard's latch. Throws if the
+ * disk refuses.
+ */
+export function dumpKeyspace(ks: Keyspace, writer: RecordSink, rules: DurabilityRules): void {
+  for (let db = 0; db < ks.databases; db++)
+    ks.forEach(db, (h) => {
+      ks.key(h);
+      if (!rules.isNone(db, ks.kBuf, ks.kStart, ks.kEnd)) dumpEntry(ks, db, h, writer);
+    });
+}
+
+/** Records function libraries (latin1). They belong into the journal of shard 0: a replay takes them from there only. */
+export function dumpLibraries(codes: readonly string[], writer: RecordSink): void {
+  for (const code of codes) {
+    writer.journal.command(0, 4);
+    for (const word of ['FUNCTION', 'LOAD', 'REPLACE', code]) writer.journal.argText(word);
+    writer.next();
+  }
+}
+
+/**
+ * Records what a change of the rules requires: the values of keys that are journalled from now on, and a DEL for keys that no longer are,
+ * because a restart would bring back their old values.
+ */
+export function dumpChanged(ks: Keyspace, writer: RecordSink, before: DurabilityRules, after: DurabilityRules): void {
+  for (let db = 0; db < ks.databases; db++)
+    ks.forEach(db, (h) => {
+      ks.key(h);
+      const was = before.isNone(db, ks.kBuf, ks.kStart, ks.kEnd);
+      const is = after.isNone(db, ks.kBuf, ks.kStart, ks.kEnd);
+      if (was === is) return;
+      if (was) {
+        dumpEntry(ks, db, h, writer);
+        return;
+      }
+      writer.journal.command(db, 2);
+      writer.journal.argText('DEL');
+      writer.journal.arg(ks.kBuf, ks.kStart, ks.kEnd);
+      writer.next();
+    });
+}
+
+function dumpEntry(ks: Keyspace, db: number, h: number, writer: RecordSink): void {
+  const { journal } = writer;
+  const deadline = ks.deadlineOf(h);
+  ks.key(h);
+  if (ks.typeOf(h) !== TYPE_STRING) {
+    const payload = payloadOf(ks, h, false);
+    journal.command(db, deadline < 0 ? 5 : 6);
+    journal.argText('RESTORE');
+    journal.arg(ks.kBuf, ks.kStart, ks.kEnd);
+    journal.argNumber(Math.max(deadline, 0));
+    journal.arg(payload.buf, 0, payload.pos);
+    journal.argText('REPLACE');
+    if (deadline >= 0) journal.argText('ABSTTL');
+    writer.next();
+    return;
+  }
+  ks.value(h);
+  journal.command(db, deadline < 0 ? 3 : 5);
+  journal.argText('SET');
+  journal.arg(ks.kBuf, ks.kStart, ks.kEnd);
+  journal.arg(ks.vBuf, ks.vStart, ks.vEnd);
+  if (deadline >= 0) {
+    journal.argText('PXAT');
+    journal.argNumber(deadline);
+  }
+  writer.next();
+}

@@ -1,0 +1,19 @@
+/**
+ * Which worker loads which shards. The workers in service take them in turn, and keep their shares until the load ends. The owners do not
+ * decide: they follow the load of commands, not the amount of data, and they may change meanwhile.
+ */
+import type { LoadShare } from '../../features/replication/sync-messages.ts';
+import type { ShardAccess } from '../../storage/shard/shard-access.ts';
+
+/** The number of workers for a load that begins now. */
+export function loadingWorkers({ owners }: ShardAccess): number {
+  return Math.min(owners.inService, owners.ofShard.length);
+}
+
+export function loaderOf(shard: number, loaders: number): number {
+  return shard % loaders;
+}
+
+export function shardsOf({ part, of }: LoadShare): (shard: number) => boolean {
+  return (shard) => loaderOf(shard, of) === part;
+}

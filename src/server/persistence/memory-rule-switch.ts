@@ -1,0 +1,32 @@
+/** Changes the memory rules while the server runs: counts the bytes of all keys anew, under the latches of all shards. */
+import { MemoryRules } from '../../engine/api/memory-rules.ts';
+import { MEMORY_RULES, rulesText, setRulesText } from '../../storage/shard/rules-text.ts';
+import type { ShardAccess } from '../../storage/shard/shard-access.ts';
+import { underAllLatches } from '../threads/all-latches.ts';
+
+type Shards = Pick<ShardAccess, 'latches' | 'latchPriority' | 'spaces' | 'process'>;
+
+/** Puts new rules in force. */
+export function switchMemoryRules(access: Shards, text: string): void {
+  underAllLatches(access, () => {
+    if (rulesText(access.process, MEMORY_RULES) !== text) countByRules(access, text);
+  });
+}
+
+/** The same under all latches. */
+export function countByRules({ spaces, process }: Pick<Shards, 'spaces' | 'process'>, text: string): void {
+  const rules = text === '' ? null : new MemoryRules(text);
+  for (const ks of spaces) {
+    ks.accounts.follow(rules);
+    ks.recount();
+    // this thread changes no keys by itself
+    ks.accounts.follow(null);
+  }
+  setRulesText(process, MEMORY_RULES, text);
+}
+
+/** Under all latches, after keys were loaded: a load charges no accounts. */
+export function recountByRules(access: Pick<Shards, 'spaces' | 'process'>): void {
+  const text = rulesText(access.process, MEMORY_RULES);
+  if (text !== '') countByRules(access, text);
+}

@@ -1,0 +1,56 @@
+/** Passes a snapshot from the background thread to the workers that send it to replicas. */
+import { BroadcastPipe } from '../../../native-free-shm/broadcast-pipe.ts';
+import type { RdbSink } from '../../storage/files/rdb-output.ts';
+import { SnapshotStopped } from '../../storage/files/snapshot-writer.ts';
+import type { ShardAccess } from '../../storage/shard/shard-access.ts';
+import { STATE } from '../../storage/shard/shared-memory.ts';
+import type { SavePipe } from '../threads/background-tasks.ts';
+import type { BackgroundPace } from './background-pace.ts';
+
+/** The longest time for which writes of clients wait because of a slow replica. */
+const POLL_MS = 2;
+
+export class PipeSink implements RdbSink {
+  /** Bytes written so far. */
+  bytes = 0;
+  private readonly target: SavePipe;
+  private readonly pipe: BroadcastPipe;
+  private readonly access: ShardAccess;
+  private readonly pace: BackgroundPace;
+
+  constructor(target: SavePipe, access: ShardAccess, pace: BackgroundPace) {
+    this.target = target;
+    this.pipe = new BroadcastPipe(target.pipe);
+    this.access = access;
+    this.pace = pace;
+  }
+
+  write(bytes: Buffer): void {
+    for (let at = 0; at < bytes.length; ) {
+      if (this.pipe.slowest().reader < 0) throw new SnapshotStopped();
+      const written = this.pipe.write(bytes, at);
+      at += written;
+      if (written > 0) this.ringReaders();
+      else this.waitOrDrop();
+    }
+    this.bytes += bytes.length;
+  }
+
+  private waitOrDrop(): void {
+    const { pipe, access, target } = this;
+    this.pace.whileWaiting();
+    if (!target.dropsSlowReaders || (access.stateBits() & STATE.snapshotFull) === 0) return pipe.awaitRoom(POLL_MS);
+    const { reader } = pipe.slowest();
+    if (reader >= 0) pipe.remove(reader);
+    this.ringReaders();
+  }
+
+  finish(): void {
+    this.pipe.end();
+    this.ringReaders();
+  }
+
+  private ringReaders(): void {
+    for (const worker of this.target.workers) this.access.ringWorker(worker);
+  }
+}

@@ -1,0 +1,95 @@
+/**
+ * Changes the durability rules (rule "durability by key") while the server runs. Under the latches of all shards, the journals get what the
+ * new rules require, and a new rules number makes every thread read the rules again.
+ *
+ * Invariant 1: if a key is journalled, its value is in the journal; if it is not, the journal has no value of it.
+ */
+import { DurabilityRules } from '../../engine/api/durability-rules.ts';
+import { systemClock } from '../../env/clock.ts';
+import { systemFiles } from '../../env/files.ts';
+import { Journal } from '../../storage/journal/journal.ts';
+import { JournalControl } from '../../storage/journal/journal-control.ts';
+import type { JournalMemory } from '../../storage/journal/journal-memory.ts';
+import { DURABILITY_RULES, rulesText, setRulesText } from '../../storage/shard/rules-text.ts';
+import type { ShardAccess } from '../../storage/shard/shard-access.ts';
+import { underAllLatches } from '../threads/all-latches.ts';
+import { CANNOT_WRITE } from './journal-switch.ts';
+import { dumpChanged, type RecordSink } from './keyspace-dump.ts';
+
+/** The shards and journals that the rules apply to. */
+export interface RuleTargets {
+  access: Pick<ShardAccess, 'latches' | 'latchPriority' | 'spaces' | 'process' | 'headers'>;
+  memory: JournalMemory;
+}
+
+/** Puts new rules in force. Returns null, or why it failed; then the old rules stay. */
+export function switchRules(targets: RuleTargets, text: string): string | null {
+  const { access, memory } = targets;
+  let problem: string | null = null;
+  underAllLatches(access, () => {
+    const before = rulesText(access.process, DURABILITY_RULES);
+    if (before === text) return;
+    const after = new DurabilityRules(text);
+    if (!journalChanges(targets, new DurabilityRules(before), after)) {
+      problem = CANNOT_WRITE;
+      return;
+    }
+    setRulesText(access.process, DURABILITY_RULES, text);
+    new JournalControl(memory).setRulesPromise(after.promises);
+  });
+  return problem;
+}
+
+/** Returns false if the disk refused. */
+function journalChanges({ access, memory }: RuleTargets, before: DurabilityRules, after: DurabilityRules): boolean {
+  if (!before.hasNone && !after.hasNone) return true;
+  // with Raft the rules are set once, before the regions load
+  if (memory.feedsRounds) return true;
+  const control = new JournalControl(memory);
+  const journals = Array.from({ length: memory.shards }, (_, shard) => new Journal(memory, shard, systemFiles));
+  for (const journal of journals) {
+    if (!journal.enabled) continue;
+    const writer = new LiveSink(journal, control, systemClock.monotonicMs());
+    dumpChanged(access.spaces[journal.shard], writer, before, after);
+    if (!writer.finish()) return false;
+  }
+  return true;
+}
+
+/** Appends records to a journal in use, under its latch, and writes them to the file at once. */
+class LiveSink implements RecordSink {
+  readonly journal: Journal;
+  private readonly control: JournalControl;
+  private readonly nowMs: number;
+  private records = 0;
+  private failed = false;
+
+  constructor(journal: Journal, control: JournalControl, nowMs: number) {
+    this.journal = journal;
+    this.control = control;
+    this.nowMs = nowMs;
+    journal.begin(nowMs);
+  }
+
+  next(): void {
+    this.records++;
+    this.journal.publish();
+    if (this.journal.backlogFull()) this.drain();
+    this.journal.begin(this.nowMs);
+  }
+
+  private drain(): void {
+    while (!this.failed && this.journal.undrained()) {
+      if (this.journal.drain()) continue;
+      if (this.control.state !== 0) this.failed = true;
+      else this.control.nap();
+    }
+  }
+
+  /** Writes and syncs the rest. Returns false if the disk refused. */
+  finish(): boolean {
+    if (this.records === 0) return true;
+    this.drain();
+    return !this.failed && this.control.syncFile(this.journal.shard, systemFiles);
+  }
+}

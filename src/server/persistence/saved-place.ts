@@ -1,0 +1,38 @@
+/**
+ * Keeps the place in the replication history beside the journal, from a clean shutdown to the next start. After a crash there is no such
+ * file, because the journal may have more or fewer changes than the replicas.
+ *
+ * Invariant: the file counts only for the data set and the journal positions that it names, and a start removes it before any change.
+ */
+import { crc32 } from 'node:zlib';
+import { readWhole, replaceFile } from '../../env/files.ts';
+import { placeFields, placeOfFields, type StreamPlace } from '../../storage/backlog/stream-place.ts';
+import { type Place, readDataSet } from '../../storage/files/data-set.ts';
+import { type JournalMemory, JournalWords } from '../../storage/journal/journal-memory.ts';
+
+const NAME = 'skein.replication';
+
+function format(home: Place, memory: JournalMemory, place: StreamPlace): string {
+  const heads = Array.from({ length: memory.shards }, (_, shard) => new JournalWords(memory, shard).loadHead());
+  const lines = [['data-set', readDataSet(home)?.id], ['positions', ...heads], ...placeFields(place)];
+  const text = lines.map((words) => `${words.join(' ')}\n`).join('');
+  return `${text}crc32 ${crc32(text).toString(16).padStart(8, '0')}\n`;
+}
+
+/** The journals are sealed. Throws DamageError and system errors. */
+export function savePlace(home: Place, memory: JournalMemory, place: StreamPlace): void {
+  replaceFile(home.files, home.folder, NAME, Buffer.from(format(home, memory, place), 'latin1'));
+}
+
+/** The journals are recovered. Null: there is no valid file. */
+export function takeSavedPlace(home: Place, memory: JournalMemory, databases: number): StreamPlace | null {
+  const { files, folder } = home;
+  const path = `${folder}/${NAME}`;
+  if (!files.exists(path)) return null;
+  const text = readWhole(files, path).toString('latin1');
+  files.remove(path);
+  files.syncFolder(folder);
+  const fields = new Map(text.split('\n').map((line) => line.split(' ') as [string, string]));
+  const place = placeOfFields(fields, databases);
+  return place !== null && text === format(home, memory, place) ? place : null;
+}

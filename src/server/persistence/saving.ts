@@ -1,0 +1,163 @@
+/** Decides when snapshots are taken and the journal is rewritten: on request, at save points, when the journal has grown. */
+
+import type { SettingsStore } from '../../config/settings-store.ts';
+import type { Log } from '../../engine/stats/log.ts';
+import { SAVE } from '../../engine/stats/save-state.ts';
+import { systemFiles } from '../../env/files.ts';
+import type { Host } from '../../env/host.ts';
+import { Journal } from '../../storage/journal/journal.ts';
+import { JournalControl } from '../../storage/journal/journal-control.ts';
+import { type JournalMemory, POLICY } from '../../storage/journal/journal-memory.ts';
+import type { ShardAccess } from '../../storage/shard/shard-access.ts';
+import { LOADING_BITS, STATE } from '../../storage/shard/shared-memory.ts';
+import type { SaveHow } from '../threads/thread-messages.ts';
+import { placeOf } from './data-directory.ts';
+import { lockDataSet, unlockDataSet, WORK } from './data-set-lock.ts';
+import { baseBytes, rewriteJournals, trackRewrite, writeUnused } from './journal-rewrite.ts';
+import type { Snapshots } from './snapshots.ts';
+
+/** Save points are ignored for this long after a failed snapshot, as in Redis. */
+const SAVE_RETRY_MS = 5000;
+/** Delay of automatic rewrites after a failed one. It doubles with each failure. */
+const FIRST_REWRITE_DELAY_MS = 60_000;
+const MAX_REWRITE_DELAY_MS = 3_600_000;
+const REWRITE_STARTED = '+Background append only file rewriting started\r\n';
+
+export interface SavingParts {
+  host: Host;
+  settings: SettingsStore;
+  log: Log;
+  access: ShardAccess;
+  /** Words of SAVE. */
+  saves: Float64Array;
+  journal: JournalMemory;
+  snapshots: Snapshots;
+  /** With Raft, a rewrite compacts the logs of the regions. */
+  raft: { compactLogs(): Promise<string | null> } | null;
+}
+
+export class Saving {
+  private readonly parts: SavingParts;
+  /** BGSAVE SCHEDULE: take a snapshot when the current one has ended. */
+  private scheduled = false;
+  private rewriteDelayMs = 0;
+  private noRewriteBeforeMs = 0;
+
+  constructor(parts: SavingParts) {
+    this.parts = parts;
+  }
+
+  /** SAVE, BGSAVE and BGREWRITEAOF. Answers SAVE at the end, the others once they have begun. */
+  async save(how: SaveHow, answer: (reply: string) => void): Promise<void> {
+    const { access, snapshots } = this.parts;
+    if ((access.stateBits() & LOADING_BITS) !== 0) return answer('-LOADING the data set is being loaded\r\n');
+    // the shutdown takes the last snapshot itself
+    if ((access.stateBits() & STATE.shuttingDown) !== 0) return answer('-ERR The server is shutting down\r\n');
+    if (how === 'rewrite') return this.rewrite(answer);
+    if (snapshots.running) {
+      if (how === 'schedule') {
+        this.scheduled = true;
+        return answer('+Background saving scheduled\r\n');
+      }
+      return answer('-ERR Background save already in progress\r\n');
+    }
+    if (how === 'save') {
+      const problem = await snapshots.save(() => {}, false);
+      return answer(problem === null ? '+OK\r\n' : '-ERR\r\n');
+    }
+    let begun = false;
+    const problem = await snapshots.save(() => {
+      begun = true;
+      answer('+Background saving started\r\n');
+    });
+    if (!begun) answer(`-ERR Can't save in background: ${problem}\r\n`);
+  }
+
+  /** `answer`: null if no client asked. */
+  private async rewrite(answer: ((reply: string) => void) | null): Promise<void> {
+    const { saves, snapshots, access, raft } = this.parts;
+    if (saves[SAVE.rewriteBegunMs] !== 0)
+      return answer?.('-ERR Background append only file rewriting already in progress\r\n');
+    if (snapshots.running || (raft === null && lockDataSet(access.process, WORK.rewrite) !== 0)) {
+      saves[SAVE.rewriteScheduled] = 1;
+      return answer?.('+Background append only file rewriting scheduled\r\n');
+    }
+    saves[SAVE.rewriteScheduled] = 0;
+    if (raft !== null) {
+      await trackRewrite(this.parts, () => {
+        answer?.(REWRITE_STARTED);
+        return raft.compactLogs();
+      });
+      return;
+    }
+    try {
+      await this.rewriteLocked(answer);
+    } finally {
+      unlockDataSet(access.process);
+    }
+  }
+
+  private async rewriteLocked(answer: ((reply: string) => void) | null): Promise<void> {
+    const { host, saves, snapshots, log, journal: memory, settings, access } = this.parts;
+    const place = placeOf(settings);
+    let begun = false;
+    const write = this.isJournalOn() ? rewriteJournals : writeUnused;
+    const problem = await write({ host, settings, access, memory, snapshots, saves, log }, () => {
+      begun = true;
+      answer?.(REWRITE_STARTED);
+    });
+    if (problem !== null && !begun) answer?.(`-ERR Can't rewrite the append only file: ${problem}\r\n`);
+    if (problem === null) saves[SAVE.baseBytes] = baseBytes(place, memory.shards);
+    this.rewriteDelayMs =
+      problem === null ? 0 : Math.min(Math.max(this.rewriteDelayMs * 2, FIRST_REWRITE_DELAY_MS), MAX_REWRITE_DELAY_MS);
+    this.noRewriteBeforeMs = this.parts.host.clock.steadyMs() + this.rewriteDelayMs;
+  }
+
+  private isJournalOn(): boolean {
+    return new JournalControl(this.parts.journal).policy(0) !== POLICY.none;
+  }
+
+  /** Has the journal reached auto-aof-rewrite-percentage and auto-aof-rewrite-min-size? */
+  private isRewriteDue(): boolean {
+    const { host, settings, saves, journal } = this.parts;
+    const percentage = settings.number('auto-aof-rewrite-percentage');
+    if (journal.feedsRounds) return false;
+    if (percentage === 0 || !this.isJournalOn() || host.clock.steadyMs() < this.noRewriteBeforeMs) return false;
+    const base = saves[SAVE.baseBytes];
+    let bytes = base;
+    for (let shard = 0; shard < journal.shards; shard++) bytes += new Journal(journal, shard, systemFiles).fileBytes();
+    if (bytes < settings.number('auto-aof-rewrite-min-size')) return false;
+    return ((bytes - base) * 100) / Math.max(base, 1) >= percentage;
+  }
+
+  /** Called ten times a second. */
+  tick(): void {
+    const { host, access, snapshots, saves } = this.parts;
+    snapshots.readDelay();
+    if ((access.stateBits() & (LOADING_BITS | STATE.shuttingDown)) !== 0 || snapshots.running) return;
+    if (this.scheduled) {
+      this.scheduled = false;
+      host.watch(snapshots.save(() => {}));
+    } else if (saves[SAVE.rewriteScheduled] !== 0 || this.isRewriteDue()) {
+      host.watch(this.rewrite(null));
+    } else {
+      this.checkSavePoints();
+      snapshots.warmUp();
+    }
+  }
+
+  /** Starts a snapshot if a save point is due. */
+  private checkSavePoints(): void {
+    const { host, settings, snapshots, log } = this.parts;
+    const nowMs = host.clock.monotonicMs();
+    const changes = snapshots.unsavedChanges();
+    if (changes === 0 || nowMs - snapshots.lastFailureMs < SAVE_RETRY_MS) return;
+    const words = settings.text('save').split(' ');
+    for (let i = 0; i + 1 < words.length; i += 2) {
+      if (changes < Number(words[i + 1]) || nowMs - snapshots.lastSaveMs <= Number(words[i]) * 1000) continue;
+      log.line('notice', `${words[i + 1]} changes in ${words[i]} seconds. Saving...`);
+      host.watch(snapshots.save(() => {}));
+      return;
+    }
+  }
+}

@@ -1,0 +1,300 @@
+/**
+ * Snapshots, as the acceptor runs them: fixes the moment of the cut, has the background thread write the files, notes the outcome.
+ *
+ * Invariant 1: there is one snapshot at a time. When it ends, no shard keeps old bytes.
+ * Invariant 2: the background thread runs before the cut. If it cannot start, no snapshot has begun.
+ */
+
+import { PagePrefaulter } from '../../../native-free-shm/page-prefaulter.ts';
+import { snapshotMemoryBound } from '../../../native-free-shm/snapshot-memory-gauge.ts';
+import { needsUsage, readKeyUsage } from '../../commands/server/key-usage-setting.ts';
+import type { SettingsStore } from '../../config/settings-store.ts';
+import type { Log } from '../../engine/stats/log.ts';
+import { SAVE } from '../../engine/stats/save-state.ts';
+import type { Host } from '../../env/host.ts';
+import { nextIteration, pause } from '../../env/pauses.ts';
+import { placeFields, type StreamPlace } from '../../storage/backlog/stream-place.ts';
+import type { SavedUsage } from '../../storage/files/snapshot-writer.ts';
+import { KeyUsage, USAGE } from '../../storage/keyspace/key-usage.ts';
+import { DURABILITY_RULES, rulesText } from '../../storage/shard/rules-text.ts';
+import type { ShardAccess } from '../../storage/shard/shard-access.ts';
+import { type SharedMemory, STATE } from '../../storage/shard/shared-memory.ts';
+import { underAllLatchesSoon } from '../threads/all-latches.ts';
+import {
+  type SaveResult,
+  type SaveTask,
+  STOPPED,
+  type SyncResult,
+  type SyncTask,
+} from '../threads/background-tasks.ts';
+import { BackgroundThread } from './background-thread.ts';
+
+/** With less data a snapshot is over before clients notice it. */
+const LARGE_BYTES = 64 * 1024 * 1024;
+/** Memory for old bytes that is prefaulted before the cut, per shard. */
+const PREFAULTED_BYTES = 2 * 1024 * 1024;
+const STOP_POLL_MS = 2;
+/** Name of a file while it is written. */
+export const WORKING_NAME = `temp-${process.pid}.rdb`;
+
+export interface SnapshotParts {
+  host: Host;
+  settings: SettingsStore;
+  log: Log;
+  access: ShardAccess;
+  /** Words of SAVE. */
+  saves: Float64Array;
+  shared: SharedMemory;
+  /** Number of the background thread. */
+  thread: number;
+  /** Number of changes by all workers. */
+  changes: () => number;
+  /** Codes of all function libraries. Called under all latches. */
+  libraries: () => string[];
+  aux: () => [string, string][];
+  /** Called under all latches. */
+  place: () => StreamPlace | null;
+}
+
+/** The hidden databases, which a snapshot can show in place of the visible ones, and the libraries that belong to them. */
+export interface HiddenData {
+  libraries: string[];
+}
+
+/** State of all shards at the cut. */
+export interface Cut {
+  /** By shard and database. */
+  roots: number[][];
+  deadlines: number[][];
+  changes: number;
+  libraries: string[];
+  /** Text of the durability rules. */
+  rules: string;
+  /** Number of keys in all shards. */
+  keys: number;
+  place: StreamPlace | null;
+}
+
+export class Snapshots {
+  /** Monotonic ms of the last failed save. */
+  lastFailureMs = Number.NEGATIVE_INFINITY;
+  private readonly parts: SnapshotParts;
+  private readonly background: BackgroundThread;
+  /** Monotonic ms when the last successful save began; at first, of the start. */
+  lastSaveMs: number;
+  private readonly nowMs: () => number;
+  private busy = false;
+
+  constructor(parts: SnapshotParts) {
+    this.parts = parts;
+    this.background = new BackgroundThread(parts.host);
+    this.nowMs = parts.host.clock.monotonicMs;
+    this.lastSaveMs = this.nowMs();
+  }
+
+  /** Is a snapshot of any kind under way? */
+  get running(): boolean {
+    return this.busy;
+  }
+
+  /** Number of changes since the last save. */
+  unsavedChanges(): number {
+    return this.parts.changes() - this.parts.saves[SAVE.changesThen];
+  }
+
+  /**
+   * Saves everything into the file `dbfilename`. Calls `started` after the cut. Returns null, or why it failed. `inBackground`: no
+   * client waits for the outcome, so after a failure writes are refused (stop-writes-on-bgsave-error).
+   */
+  async save(started: () => void, inBackground = true): Promise<string | null> {
+    const { settings, access, log, saves } = this.parts;
+    const begunMs = this.nowMs();
+    const begunUnixMs = this.parts.host.clock.wallMs();
+    saves[SAVE.begunMs] = begunMs;
+    const name = settings.path('dbfilename');
+    let cut: Cut | null;
+    try {
+      cut = await this.cut(() => access.raft?.isBehind !== true);
+    } catch (error) {
+      if (!(error instanceof Error && 'syscall' in error)) throw error;
+      saves[SAVE.begunMs] = 0;
+      return this.noteFailure(error.message, inBackground);
+    }
+    if (cut === null) {
+      saves[SAVE.begunMs] = 0;
+      return this.noteFailure('this member has not caught up with its group', false);
+    }
+    started();
+    const shards = access.spaces.map((_, shard) => shard);
+    const file = { shards, folder: settings.path('dir'), workingName: WORKING_NAME, finalName: name };
+    const result = await this.write(cut, [file], true);
+    saves[SAVE.begunMs] = 0;
+    saves[SAVE.lastSeconds] = Math.round((this.nowMs() - begunMs) / 1000);
+    if (result.problem === STOPPED) {
+      log.line('notice', 'The snapshot was stopped');
+      return STOPPED;
+    }
+    if (result.problem !== '') return this.noteFailure(result.problem, inBackground);
+    await this.noteOutcome(false);
+    saves[SAVE.lastSaveMs] = begunUnixMs;
+    this.lastSaveMs = begunMs;
+    saves[SAVE.changesThen] = cut.changes;
+    saves[SAVE.saves]++;
+    saves[SAVE.lastKeptBytes] = result.keptBytes;
+    log.line(
+      'notice',
+      `DB saved on disk: ${result.keys} keys, ${result.fileBytes} bytes, longest time under a latch ${result.longestSliceMs.toFixed(3)} ms`,
+    );
+    return null;
+  }
+
+  private async noteFailure(problem: string, inBackground: boolean): Promise<string> {
+    if (inBackground) await this.noteOutcome(true);
+    this.lastFailureMs = this.nowMs();
+    this.parts.log.line('warning', `Error saving DB on disk: ${problem}`);
+    return problem;
+  }
+
+  /** Sets the outcome for INFO and for the gate (rule "decide under the latch"). */
+  private async noteOutcome(failed: boolean): Promise<void> {
+    const { saves, access } = this.parts;
+    saves[SAVE.failed] = failed ? 1 : 0;
+    if (((access.stateBits() & STATE.saveFailed) !== 0) === failed) return;
+    await underAllLatchesSoon(access, () => access.setState(STATE.saveFailed, failed));
+  }
+
+  /**
+   * Begins a snapshot: notes the state of all shards under all latches; from then on old bytes are kept. `also` runs first under the
+   * same latches; if it returns false, there is no snapshot (null). `write` must follow. Throws an error with `syscall` if the
+   * background thread cannot start. `shards`: `write` gets only these.
+   */
+  async cut(also: () => boolean, hidden: HiddenData | null = null, shards?: readonly number[]): Promise<Cut | null> {
+    if (this.busy) throw new Error('snapshot: another one is under way');
+    this.busy = true;
+    this.parts.saves[SAVE.stop] = 0;
+    const { access, shared, changes, libraries } = this.parts;
+    if (access.liveBytes() >= LARGE_BYTES) await this.prefaultStores();
+    const cut: Cut = { roots: [], deadlines: [], changes: 0, rules: '', keys: 0, libraries: [], place: null };
+    const first = hidden === null ? 0 : shared.databases;
+    try {
+      await this.background.start();
+    } catch (error) {
+      this.busy = false;
+      throw error;
+    }
+    access.snapshotMemory.setBound(this.memoryBound());
+    let agreed = false;
+    await underAllLatchesSoon(access, () => {
+      agreed = also();
+      if (!agreed) return;
+      access.spaces.forEach((space, shard) => {
+        cut.roots.push(Array.from({ length: shared.databases }, (_, db) => space.root(first + db)));
+        cut.deadlines.push(Array.from({ length: shared.databases }, (_, db) => space.deadlines.count(first + db)));
+        if (shards?.includes(shard) === false) return;
+        for (let db = 0; db < shared.databases; db++) cut.keys += space.count(first + db);
+        access.snapshots[shard].begin();
+      });
+      cut.changes = changes();
+      cut.rules = rulesText(access.process, DURABILITY_RULES);
+      cut.libraries = hidden?.libraries ?? libraries();
+      cut.place = this.parts.place();
+    });
+    if (!agreed) {
+      access.snapshotMemory.setBound(0);
+      this.busy = false;
+    }
+    this.parts.saves[SAVE.keysTotal] = cut.keys;
+    this.parts.saves[SAVE.keysDone] = 0;
+    return agreed ? cut : null;
+  }
+
+  /** Prefaults memory for old bytes, so that commands do not wait for the system's page faults. */
+  private async prefaultStores(): Promise<void> {
+    const { access, shared } = this.parts;
+    for (const [shard, { snapshot }] of shared.shards.entries()) {
+      const prefaulter = new PagePrefaulter(snapshot.store, access.snapshots[shard].store.i32);
+      for (prefaulter.prepare(PREFAULTED_BYTES); prefaulter.wanted; await nextIteration()) prefaulter.step();
+    }
+  }
+
+  /** How many old bytes the snapshot may keep. */
+  private memoryBound(): number {
+    const { settings, access } = this.parts;
+    return snapshotMemoryBound(settings.number('snapshot-memory'), access.liveBytes());
+  }
+
+  /** As in Redis, files have the use of keys if the policy needs it. */
+  private savedUsage(): SavedUsage | null {
+    const { settings } = this.parts;
+    if (!needsUsage(settings)) return null;
+    const usage = new KeyUsage();
+    readKeyUsage(settings, usage);
+    return {
+      isFrequency: usage.mode === USAGE.frequency,
+      now: usage.stampAt(Math.floor(this.nowMs() / 1000)),
+    };
+  }
+
+  /**
+   * Writes all shards of a cut into files and ends the snapshot. `isWhole`: includes keys whose durability rule is `none`, and the
+   * place in the replication history. `forStock`: see SaveTask.
+   */
+  async write(cut: Cut, files: SaveTask['files'], isWhole: boolean, forStock = false): Promise<SaveResult> {
+    const { settings, shared, access, thread, aux, saves } = this.parts;
+    this.readDelay();
+    const task: SaveTask = {
+      shared,
+      thread,
+      files,
+      roots: cut.roots,
+      deadlines: cut.deadlines,
+      saves: saves.buffer as SharedArrayBuffer,
+      rules: isWhole ? '' : cut.rules,
+      libraries: cut.libraries,
+      usage: this.savedUsage(),
+      packs: settings.flag('rdbcompression'),
+      withChecksum: settings.flag('rdbchecksum'),
+      aux: [...aux(), ...(isWhole && cut.place !== null ? placeFields(cut.place) : [])],
+      forStock,
+    };
+    try {
+      return await this.background.save(task);
+    } finally {
+      saves[SAVE.stop] = 0;
+      saves[SAVE.keptBytes] = 0;
+      access.snapshotMemory.setBound(0);
+      access.admitWrites();
+      this.busy = false;
+    }
+  }
+
+  /** Syncs files and folders on the background thread. */
+  sync(task: SyncTask): Promise<SyncResult> {
+    return this.background.sync(task);
+  }
+
+  /** Starts the background thread, so that the next `cut` need not wait for it. That one reports a failure. */
+  async prepare(): Promise<void> {
+    await this.background.start().catch(() => {});
+  }
+
+  /** Warms the background thread up once there is much data. Called periodically. */
+  warmUp(): void {
+    const { access, log } = this.parts;
+    if (access.liveBytes() < LARGE_BYTES) return;
+    this.background.warmUp().catch((error: Error) => log.line('warning', error.message));
+  }
+
+  /** Stops the snapshot under way, if any, and waits for its end. */
+  async stop(): Promise<void> {
+    while (this.busy) {
+      this.parts.saves[SAVE.stop] = 1;
+      await pause(STOP_POLL_MS);
+    }
+  }
+
+  /** Copies the setting rdb-key-save-delay to where the background thread reads it. */
+  readDelay(): void {
+    this.parts.saves[SAVE.keyDelayMicros] = this.parts.settings.number('rdb-key-save-delay');
+  }
+}

@@ -1,0 +1,240 @@
+/**
+ * A worker's part in loading: checks and replays the journal files of its shards, and loads RDB files. It works in slices of 5 ms, so the
+ * event loop keeps running, clients get LOADING and INFO works. Records run like commands, but without client, gate and journal.
+ */
+
+import type { CommandTable } from '../../engine/api/command.ts';
+import type { Executor } from '../../engine/dispatch/executor.ts';
+import { HalfAppliedError } from '../../engine/dispatch/record-errors.ts';
+import { systemFiles } from '../../env/files.ts';
+import type { Host } from '../../env/host.ts';
+import type { ShardRange } from '../../features/raft/core/raft-types.ts';
+import { syncLoadSteps } from '../../features/replication/replica/sync-load.ts';
+import type { LoadShare, SyncLoadRequest } from '../../features/replication/sync-messages.ts';
+import { DamageError } from '../../storage/files/damage.ts';
+import { DataSetError } from '../../storage/files/data-set.ts';
+import { isRdbFile } from '../../storage/files/rdb-file-reader.ts';
+import type { SumShare } from '../../storage/files/rdb-input.ts';
+import {
+  type LoadSteps,
+  NoRoomForFileError,
+  type RdbLoadParts,
+  rdbLoadSteps,
+  WAITS,
+} from '../../storage/files/rdb-load.ts';
+import { type ScanOrder, TruncatedError } from '../../storage/files/recovery.ts';
+import { type ReplayHandler, replaySteps } from '../../storage/files/replay.ts';
+import { scanSteps } from '../../storage/files/scan.ts';
+import { noteLoaded } from '../../storage/shard/load-progress.ts';
+import type { ShardAccess } from '../../storage/shard/shard-access.ts';
+import type { ShardHeader } from '../../storage/shard/shared-memory.ts';
+import type { FromWorker, RecordsRequest, ReplayRequest } from '../threads/thread-messages.ts';
+import { JournalRecords } from './journal-records.ts';
+import { LoadDelay } from './load-delay.ts';
+import { shardsOf } from './load-shares.ts';
+import type { RecordedScripts } from './recorded-scripts.ts';
+import { loadRecords } from './redis-records.ts';
+
+const SLICE_MS = 5;
+
+export interface WorkerLoadParts {
+  host: Host;
+  commands: CommandTable;
+  access: ShardAccess;
+  send: (message: FromWorker) => void;
+  /** Ends the process because of a bug. */
+  fail: (error: unknown) => never;
+  /** Makes an executor that does not journal and whose clock is at 0. */
+  makeExecutor: () => Executor;
+  /** Makes a runner for scripts in records of a Redis server. */
+  makeScripts: (executor: Executor) => RecordedScripts;
+  /** Stores a function library: its code, one byte per character. Throws DamageError if it has no name. */
+  library: (code: string) => void;
+  /** Setting key-load-delay. */
+  delayMicros: () => number;
+}
+
+/** Work in steps. Its return value is sent to the acceptor. */
+type Job = LoadSteps<FromWorker>;
+
+export class WorkerLoader {
+  private readonly parts: WorkerLoadParts;
+  private readonly jobs: Job[] = [];
+  private readonly delay: LoadDelay;
+  /** The first job waits for bytes. */
+  private isWaiting = false;
+
+  constructor(parts: WorkerLoadParts) {
+    this.parts = parts;
+    this.delay = new LoadDelay(parts.delayMicros);
+  }
+
+  /** Checks the files of a shard, then sends `scanned` or `load-failed`. */
+  scan(order: ScanOrder): void {
+    this.begin(this.scanJob(order));
+  }
+
+  /** Replays the files of a shard, then sends `replayed` or `load-failed`. */
+  replay(request: ReplayRequest): void {
+    this.begin(this.replayJob(request));
+  }
+
+  /** Loads the worker's shards from an RDB file, then sends `rdb-loaded` or `load-failed`. */
+  loadRdb(path: string, keepsExpired: boolean, share: LoadShare, sumShare: SumShare, shards: ShardRange): void {
+    this.begin(this.rdbJob(path, keepsExpired ? 0 : this.parts.host.clock.wallMs(), share, sumShare, shards));
+  }
+
+  /** Loads all shards from the records of a Redis server, then sends `records-loaded` or `load-failed`. */
+  loadRecords(request: RecordsRequest): void {
+    this.begin(this.recordsJob(request));
+  }
+
+  /** Loads the worker's shards from the snapshot of the master, then sends `sync-loaded`. */
+  loadSync(request: SyncLoadRequest): void {
+    this.begin(this.syncJob(request));
+  }
+
+  /** Called when the thread's doorbell rings. */
+  wake(): void {
+    if (!this.isWaiting) return;
+    this.isWaiting = false;
+    this.parts.host.soon(this.slice);
+  }
+
+  private begin(job: Job): void {
+    this.jobs.push(job);
+    if (this.jobs.length === 1) this.parts.host.soon(this.slice);
+  }
+
+  private readonly slice = (): void => {
+    const nowMs = this.parts.host.clock.steadyMs();
+    this.delay.beginSlice(nowMs);
+    try {
+      while (this.jobs.length > 0 && !this.delay.isDue && this.parts.host.clock.steadyMs() < nowMs + SLICE_MS) {
+        const step = this.jobs[0].next();
+        this.isWaiting = step.value === WAITS;
+        if (this.isWaiting) return;
+        if (!step.done) continue;
+        this.jobs.shift();
+        this.parts.send(step.value);
+      }
+    } catch (error) {
+      if (!isDataError(error)) this.parts.fail(error);
+      this.parts.send({ kind: 'load-failed', message: error.message });
+      // The latch of a half-changed shard stays taken, so this thread must not return to its event loop. The message arrives before its end.
+      if (error.cause instanceof HalfAppliedError) this.parts.host.exit(1, error.message);
+      return;
+    }
+    if (this.jobs.length === 0) return;
+    if (this.delay.isDue) this.parts.host.after(this.delay.beginWait(this.parts.host.clock.steadyMs()), this.slice);
+    else this.parts.host.soon(this.slice);
+  };
+
+  private *scanJob({ shard, shards, files }: ScanOrder): Job {
+    return { kind: 'scanned', result: yield* scanSteps(systemFiles, files, shard, shards) };
+  }
+
+  private *recordsJob(request: RecordsRequest): Job {
+    const { commands, access, makeExecutor, makeScripts, send } = this.parts;
+    const executor = makeExecutor();
+    const progress = (bytes: number): void => noteLoaded(access.headers[0], bytes);
+    const applied = (): void => this.delay.loaded(1);
+    const warn = (text: string): void => send({ kind: 'log', level: 'warning', text });
+    const parts = {
+      commands,
+      access,
+      executor,
+      makeScripts,
+      nowMs: this.parts.host.clock.wallMs,
+      applied,
+      progress,
+      warn,
+    };
+    const loaded = yield* loadRecords(request, parts);
+    yield* this.waitForDelay();
+    return { kind: 'records-loaded', loaded };
+  }
+
+  private *rdbJob(path: string, nowMs: number, share: LoadShare, sumShare: SumShare, { first, end }: ShardRange): Job {
+    const isOwn = shardsOf(share);
+    const owns = (shard: number): boolean => shard >= first && shard < end && isOwn(shard);
+    const header = this.parts.access.headers[share.part];
+    const loaded = yield* rdbLoadSteps(path, { ...this.rdbParts(owns, nowMs, header), sumShare });
+    yield* this.waitForDelay();
+    return { kind: 'rdb-loaded', loaded };
+  }
+
+  private *syncJob(request: SyncLoadRequest): Job {
+    const { access } = this.parts;
+    const reader = request.share.part;
+    const ringWorker = (worker: number): void => access.ringWorker(worker);
+    const parts = this.rdbParts(shardsOf(request.share), 0, access.headers[reader]);
+    const outcome = yield* syncLoadSteps(request.source, { ...parts, ...request, reader, ringWorker });
+    yield* this.waitForDelay();
+    return { kind: 'sync-loaded', outcome };
+  }
+
+  /** Waits until the delay of key-load-delay is over. */
+  private *waitForDelay(): Generator<void, void, void> {
+    while (this.delay.isDue) yield;
+  }
+
+  private rdbParts(owns: (shard: number) => boolean, nowMs: number, header: ShardHeader): RdbLoadParts {
+    const { spaces, latches, shardOfSlot } = this.parts.access;
+    const clockMs = this.parts.host.clock.monotonicMs();
+    const { hasher } = spaces[0];
+    const { library } = this.parts;
+    const progress = (bytes: number, entries: number): void => {
+      noteLoaded(header, bytes);
+      this.delay.loaded(entries);
+    };
+    return {
+      files: systemFiles,
+      spaces,
+      shardOfSlot,
+      latches,
+      hasher,
+      owns,
+      nowMs,
+      clockMs,
+      progress,
+      library,
+    };
+  }
+
+  private *replayJob({ shard, files }: ReplayRequest): Job {
+    const executor = this.parts.makeExecutor();
+    const records = new JournalRecords(executor, this.parts.access, shard);
+    const header = this.parts.access.headers[shard];
+    let commands = 0;
+    const progress = (bytes: number): void => noteLoaded(header, bytes);
+    const handlerFor = (path: string): ReplayHandler => ({
+      apply: (db, args, offset) => {
+        if (!records.apply(db, args, path, offset)) return false;
+        this.delay.loaded(1);
+        commands++;
+        return true;
+      },
+      progress,
+      singleSteps: () => this.delay.isOn,
+    });
+    for (const file of files) {
+      if (isRdbFile(systemFiles, file.path))
+        commands += (yield* rdbLoadSteps(
+          file.path,
+          this.rdbParts((one) => one === shard, 0, header),
+        )).keys;
+      else yield* replaySteps(systemFiles, [file], handlerFor(file.path));
+    }
+    executor.batch.clear();
+    yield* this.waitForDelay();
+    return { kind: 'replayed', shard, commands };
+  }
+}
+
+/** Is the error caused by the data or the disk, not by a bug? */
+function isDataError(error: unknown): error is Error {
+  if (error instanceof DamageError || error instanceof DataSetError) return true;
+  if (error instanceof NoRoomForFileError || error instanceof TruncatedError) return true;
+  return error instanceof Error && 'syscall' in error;
+}

@@ -1,0 +1,49 @@
+/**
+ * Changes state of the whole server under the latches of all shards (rule "decide under the latch").
+ *
+ * Invariant 1: a thread that waits for latches holds none (rule "wait without latches"): each round takes all or none.
+ * Invariant 2: after a few rounds the thread requests latch priority, so that a stream of commands cannot starve it. Then it tries
+ *              nothing before it has priority, because its place in the queue cannot be given back.
+ */
+
+import { acquireAllOrBusy, releaseAll } from '../../../native-free-shm/latch.ts';
+import { pause } from '../../env/pauses.ts';
+import type { ShardAccess } from '../../storage/shard/shard-access.ts';
+
+/** How long this thread spins for a latch, and how long it sleeps between two rounds. */
+const SPIN_MICROS = 50;
+const NAP_MS = 0.1;
+const PAUSE_MS = 1;
+const ROUNDS_BEFORE_PRIORITY = 8;
+
+/** What is needed of ShardAccess. */
+export type LatchSet = Pick<ShardAccess, 'latches' | 'latchPriority'>;
+
+/**
+ * Runs `change` while this thread holds the latches of all shards. Blocks the thread until it has them: for workers and rare changes, never
+ * for a client's data command. If `change` throws, the latches stay taken.
+ */
+export function underAllLatches(access: LatchSet, change: () => void): void {
+  const word = new Int32Array(new SharedArrayBuffer(4));
+  for (let round = 0; !takeAll(access, round); round++) Atomics.wait(word, 0, 0, NAP_MS);
+  change();
+  releaseAll(access.latches, access.latches.length);
+}
+
+/** As underAllLatches, for the acceptor: its event loop continues meanwhile, because it must notice signals and deaths of threads. */
+export async function underAllLatchesSoon(access: LatchSet, change: () => void): Promise<void> {
+  for (let round = 0; !takeAll(access, round); round++) await pause(PAUSE_MS);
+  change();
+  releaseAll(access.latches, access.latches.length);
+}
+
+function takeAll({ latches, latchPriority }: LatchSet, round: number): boolean {
+  const withPriority = round >= ROUNDS_BEFORE_PRIORITY;
+  if (withPriority) {
+    if (!latchPriority.request()) return false;
+    latchPriority.want(latches, latches.length);
+  }
+  if (acquireAllOrBusy(latches, latches.length, SPIN_MICROS) !== -1) return false;
+  if (withPriority) latchPriority.end();
+  return true;
+}

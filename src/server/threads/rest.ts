@@ -1,0 +1,57 @@
+/**
+ * A server that has had no command for a while rests: the periodic tasks of all its threads run once a second (periodic-tasks.ts). The
+ * next command ends that at once, for all threads.
+ *
+ *   PROCESS.resting   1: some thread rests, and must be rung when a command comes
+ */
+import type { ServerCounters } from '../../engine/stats/server-counters.ts';
+import type { Host } from '../../env/host.ts';
+import type { ShardAccess } from '../../storage/shard/shard-access.ts';
+import { ACCEPTOR, GATE_BITS, PROCESS, ROLE_BITS } from '../../storage/shard/shared-memory.ts';
+
+/** INFO shows rates of the last 1.6 s, which need samples until they are 0. */
+const QUIET_MS = 2000;
+
+/** The view of one thread. */
+export class Rest {
+  private readonly host: Pick<Host, 'trimMemory'>;
+  private readonly access: ShardAccess;
+  private readonly thread: number;
+  private readonly counters: ServerCounters;
+  /** Commands of all threads at the last change, and when that was seen. */
+  private commands = -1;
+  private sinceMs = 0;
+  private hasRested = false;
+
+  constructor(host: Pick<Host, 'trimMemory'>, access: ShardAccess, thread: number, counters: ServerCounters) {
+    this.host = host;
+    this.access = access;
+    this.thread = thread;
+    this.counters = counters;
+  }
+
+  /** Called when the thread is about to sleep. True: it may sleep for long, and counts as awake meanwhile (rule "stuck workers"). */
+  begins(steadyMs: number): boolean {
+    const { access, counters } = this;
+    const commands = counters.sum('commandsProcessed');
+    if (commands !== this.commands || (access.stateBits() & GATE_BITS & ~ROLE_BITS) !== 0) {
+      this.commands = commands;
+      this.sinceMs = steadyMs;
+    }
+    if (steadyMs - this.sinceMs < QUIET_MS) return false;
+    Atomics.store(access.process, PROCESS.resting, 1);
+    // a command that came meanwhile may not have seen that (rule "register, then check again")
+    if (counters.sum('commandsProcessed') !== commands) return false;
+    // the start leaves a third of the heap as garbage, which V8 would keep until it needs the room
+    if (!this.hasRested) this.host.trimMemory();
+    this.hasRested = true;
+    access.heartbeats.rest(this.thread);
+    return true;
+  }
+}
+
+/** Called before each batch of a client: wakes all threads if one rests. */
+export function endRest({ process, doorbells }: ShardAccess): void {
+  if (process[PROCESS.resting] === 0 || Atomics.exchange(process, PROCESS.resting, 0) === 0) return;
+  for (let thread = ACCEPTOR; thread < doorbells.length; thread++) doorbells[thread].ring();
+}

@@ -1,0 +1,56 @@
+/** Messages that move open connections between workers (src/server/main). */
+
+/** As a destination: the acceptor chooses the worker. */
+export const ANY_WORKER = -1;
+
+/** A connection that has run commands since the last report, and can move. */
+export interface ConnectionLoad {
+  readonly id: number;
+  /** Its part of `LoadReport.busy`. */
+  readonly load: number;
+  /** The worker that owns the shards of most of its commands; -1: there is none. */
+  readonly home: number;
+}
+
+/** What a worker has done since its last report. */
+export interface LoadReport {
+  /** Shares of the time, 0 to 1: in which its event loop was not idle, and in which it had a core. */
+  readonly busy: number;
+  readonly cpu: number;
+  /** Its commands have met busy latches, or were forwarded. */
+  readonly isContended: boolean;
+  /** Connections that have run commands, and those of them whose clients run on this machine. */
+  readonly active: number;
+  readonly local: number;
+  readonly movable: readonly ConnectionLoad[];
+}
+
+export interface MoveOrder {
+  readonly id: number;
+  readonly to: number;
+}
+
+/** A connection on its way. */
+export interface MovingClient {
+  /** Node's handle of the TCP socket. It must be in the transfer list of the message. */
+  readonly handle: object;
+  readonly session: PackedSession;
+  /** Commands that were read and have not run. */
+  readonly input: Uint8Array;
+}
+
+export interface PackedSession {
+  readonly id: number;
+  readonly userNumber: number;
+  /** Fields of Session. */
+  readonly fields: Readonly<Record<string, unknown>>;
+}
+
+export type RoutingToWorker =
+  | { kind: 'move-clients'; orders: readonly MoveOrder[] }
+  | { kind: 'move-all-clients'; to: number }
+  | { kind: 'client-arrives'; client: MovingClient };
+
+export type RoutingFromWorker =
+  | { kind: 'load-report'; worker: number; report: LoadReport }
+  | { kind: 'client-leaves'; from: number; to: number; client: MovingClient };

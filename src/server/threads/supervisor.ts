@@ -1,0 +1,167 @@
+/** Starts the workers, exchanges messages with them, and ends the process when any thread dies. Used by the acceptor. */
+import { Worker } from 'node:worker_threads';
+import { threadUrl } from '../../env/thread-url.ts';
+import { stackOf } from './source-places.ts';
+import type { FromWorker, SocketMessage, ThreadStart, ToWorker } from './thread-messages.ts';
+
+type Kind = FromWorker['kind'];
+type Of<K extends Kind> = Extract<FromWorker, { kind: K }>;
+
+export interface SupervisorParts {
+  /** A message that `next` does not wait for. */
+  onMessage: (message: FromWorker) => void;
+  /** A thread died unexpectedly. Must end the process. */
+  onDeath: (text: string) => void;
+  sendSocket: (thread: WorkerLink, worker: number, message: SocketMessage) => void;
+}
+
+/** Scripts may nest 20,000 calls, as in Redis. Only what is used takes memory. */
+const STACK_MB = 32;
+
+/** A worker as the acceptor sees it: a thread, or a part of the acceptor's own (src/embedded/local-worker.ts). */
+export interface WorkerLink {
+  /** It runs in the acceptor's thread, and takes messages as they are. */
+  readonly isLocal?: true;
+  postMessage(message: ThreadStart | ToWorker, transfer?: ArrayBuffer[]): void;
+  on(event: 'message', listener: (message: FromWorker) => void): unknown;
+  on(event: 'error', listener: (error: unknown) => void): unknown;
+  on(event: 'exit', listener: (code: number) => void): unknown;
+}
+
+interface RunningWorker {
+  link: WorkerLink;
+  /** It has answered `stop`, or has retired. */
+  stopped: Promise<unknown>;
+  exited: Promise<unknown>;
+}
+
+interface Expected {
+  worker: number;
+  matches: (message: FromWorker) => boolean;
+  /** Null: the worker has retired. */
+  resolve: (message: FromWorker | null) => void;
+}
+
+/** Starts a worker's thread. It loads its modules, and waits for its memory (`Supervisor.start`). */
+export function startWorkerThread(worker: number): Worker {
+  return new Worker(threadUrl('shard'), {
+    name: `skein-worker-${worker}`,
+    trackUnmanagedFds: false, // one thread may close a file that another opened
+    resourceLimits: { stackSizeMb: STACK_MB },
+  });
+}
+
+export class Supervisor {
+  /** The workers that are ready and have not retired, by number. */
+  private readonly workers = new Map<number, RunningWorker>();
+  private readonly parts: SupervisorParts;
+  private readonly expected = new Set<Expected>();
+  private journalMayEnd = false;
+
+  constructor(parts: SupervisorParts) {
+    this.parts = parts;
+  }
+
+  /** Sends a worker its memory, and returns when it is ready. Rejects if the thread fails before: it has not used the data then. */
+  start(link: WorkerLink, start: ThreadStart): Promise<void> {
+    const { worker } = start;
+    const exited = new Promise((resolve) => link.on('exit', resolve));
+    return new Promise((resolve, reject) => {
+      link.on('error', reject);
+      exited.then((code) => reject(new Error(`worker ${worker} ended with code ${code}`)));
+      link.on('message', (message: FromWorker) => {
+        if (message.kind !== 'ready') return this.dispatch(message, worker);
+        this.workers.set(worker, { link, exited, stopped: this.nextOrNull(worker, 'stopped') });
+        this.watch(link, `worker ${worker}`, () => this.workers.get(worker)?.link !== link);
+        resolve();
+      });
+      link.postMessage(start);
+    });
+  }
+
+  /** Asks a worker to end its thread. True: the thread has ended. False: it has work left. */
+  async retire(worker: number): Promise<boolean> {
+    const { link, exited } = this.workers.get(worker)!;
+    link.postMessage({ kind: 'retire' });
+    const { ends } = await this.next(worker, 'retired');
+    if (ends) await exited;
+    return ends;
+  }
+
+  /** Watches a journal thread, which may end with code 0 after `expectJournalEnd`. */
+  watchJournal(worker: Worker, name: string): void {
+    this.watch(worker, name, () => this.journalMayEnd);
+  }
+
+  /** Reports the death of a thread at any time, even during a shutdown. */
+  watch(worker: WorkerLink, name: string, mayEnd: () => boolean): void {
+    worker.on('error', (error: unknown) => this.parts.onDeath(`${name} failed: ${stackOf(error)}`));
+    worker.on('exit', (code) => {
+      if (code !== 0 || !mayEnd()) this.parts.onDeath(`${name} ended with code ${code}`);
+    });
+  }
+
+  expectJournalEnd(): void {
+    this.journalMayEnd = true;
+  }
+
+  /**
+   * `handles`: those of open connections in the message. A worker that has retired gets nothing: an answer for a client that has gone may
+   * come that late.
+   */
+  send(worker: number, message: ToWorker, handles?: object[]): void {
+    const link = this.workers.get(worker)?.link;
+    if ('socket' in message) this.parts.sendSocket(link!, worker, message);
+    else link?.postMessage(message, handles as ArrayBuffer[] | undefined);
+  }
+
+  broadcast(message: ToWorker): void {
+    for (const worker of this.workers.keys()) this.send(worker, message);
+  }
+
+  /** Waits for the next message of a kind from one worker, which must not retire meanwhile. */
+  async next<K extends Kind>(worker: number, kind: K, condition?: (message: Of<K>) => boolean): Promise<Of<K>> {
+    const message = await this.nextOrNull(worker, kind, condition);
+    if (message === null) throw new Error(`worker ${worker} has retired without the answer ${kind}`);
+    return message;
+  }
+
+  /** Waits for a message of a kind from every worker, except for those that retire meanwhile. */
+  async nextOfAll<K extends Kind>(kind: K): Promise<Of<K>[]> {
+    const messages = await Promise.all(Array.from(this.workers.keys(), (worker) => this.nextOrNull(worker, kind)));
+    return messages.filter((message) => message !== null);
+  }
+
+  /** Waits until every worker has answered `stop`. It may have done so earlier, for another request. */
+  async allStopped(): Promise<void> {
+    await Promise.all(Array.from(this.workers.values(), ({ stopped }) => stopped));
+  }
+
+  private nextOrNull<K extends Kind>(
+    worker: number,
+    kind: K,
+    condition: (message: Of<K>) => boolean = () => true,
+  ): Promise<Of<K> | null> {
+    return new Promise((resolve) => {
+      this.expected.add({
+        worker,
+        matches: (message) => message.kind === kind && condition(message as Of<K>),
+        resolve: (message) => resolve(message as Of<K> | null),
+      });
+    });
+  }
+
+  private dispatch(message: FromWorker, worker: number): void {
+    const waiter = [...this.expected].find((one) => one.worker === worker && one.matches(message));
+    if (waiter === undefined) return this.parts.onMessage(message);
+    this.expected.delete(waiter);
+    waiter.resolve(message);
+    // at once: the event `exit` may come before any promise continues
+    if (message.kind === 'retired' && message.ends) this.forget(worker);
+  }
+
+  private forget(worker: number): void {
+    this.workers.delete(worker);
+    for (const one of this.expected) if (one.worker === worker && this.expected.delete(one)) one.resolve(null);
+  }
+}

@@ -1,0 +1,76 @@
+/** Users from settings and from the ACL file. */
+import { readFileSync } from 'node:fs';
+import { basename, dirname, resolve } from 'node:path';
+import { userLines } from '../../config/settings-codec-security.ts';
+import type { SettingsStore } from '../../config/settings-store.ts';
+import { joinWords } from '../../config/settings-words.ts';
+import { aclLine, parseAclFile } from '../../engine/acl/acl-file.ts';
+import { DEFAULT_USER, type Users } from '../../engine/acl/users.ts';
+import { OWNER_ONLY, replaceFile, systemFiles } from '../../env/files.ts';
+
+const TWO_SOURCES =
+  'Configuring users in the configuration file and setting an ACL file at the same time is not possible: choose one of them';
+const NO_ACL_FILE =
+  'This Redis instance is not configured to use an ACL file. You may want to specify users via the ACL SETUSER command and then issue a ' +
+  'CONFIG REWRITE (assuming you have a Redis configuration file set) in order to store users in the Redis configuration.';
+
+/** At the start. Returns null, or an error text. */
+export function loadUsers(settings: SettingsStore, users: Users): string | null {
+  const historyError = users.protectHistories(settings.text('history-rule'));
+  if (historyError !== null) return historyError.message;
+  const lines = userLines(settings.text('user'));
+  if (settings.text('aclfile') !== '') return lines.length > 0 ? TWO_SOURCES : loadAclFile(settings, users);
+  setDefaultPassword(users, settings.text('requirepass'));
+  for (const [name, ...rules] of lines) {
+    const problem = users.set(name, ['reset', ...rules], true);
+    if (problem !== null)
+      return `Error loading ACL rule '${problem.rule ?? ''}' for the user named '${name}': ${problem.message}`;
+  }
+  return null;
+}
+
+/** The setting requirepass is the only password of the default user. '': it needs none. */
+export function setDefaultPassword(users: Users, password: string): void {
+  users.set(DEFAULT_USER, password === '' ? ['nopass'] : ['resetpass', `>${password}`], true);
+}
+
+/** ACL LOAD. Returns null, or an error text; then no user has changed. */
+export function loadAclFile(settings: SettingsStore, users: Users): string | null {
+  if (settings.text('aclfile') === '') return NO_ACL_FILE;
+  const path = resolve(settings.path('aclfile'));
+  let text: string;
+  try {
+    text = readFileSync(path, 'latin1');
+  } catch (error) {
+    return `Error loading ACLs, opening file '${path}': ${(error as Error).message}`;
+  }
+  const lines = parseAclFile(text, path, users);
+  if (typeof lines === 'string') return lines;
+  return users.replaceAll(lines)?.message ?? null;
+}
+
+/** ACL SAVE. Returns null, or an error text. */
+export function saveAclFile(settings: SettingsStore, users: Users): string | null {
+  if (settings.text('aclfile') === '') return NO_ACL_FILE;
+  const path = resolve(settings.path('aclfile'));
+  const text = users
+    .all()
+    .map((user) => `${aclLine(user)}\n`)
+    .join('');
+  try {
+    replaceFile(systemFiles, dirname(path), basename(path), Buffer.from(text, 'latin1'), OWNER_ONLY);
+    return null;
+  } catch (error) {
+    return `There was an error trying to save the ACLs: ${(error as Error).message}`;
+  }
+}
+
+/** The value of the setting `user` for CONFIG REWRITE. */
+export function usersAsSetting(settings: SettingsStore, users: Users): string {
+  if (settings.text('aclfile') !== '') return '';
+  users.sync();
+  return users
+    .all()
+    .map((user) => joinWords([user.name, ...user.text.split(' ')]))
+    .join('\n');
+}

@@ -1,0 +1,19 @@
+/** CONFIG REWRITE. The file is replaced as a whole, so a crash leaves the old one or the new one. */
+import { readFileSync } from 'node:fs';
+import { basename, dirname } from 'node:path';
+import { rewriteConfig } from '../../config/settings-rewrite.ts';
+import type { SettingValues } from '../../config/settings-store.ts';
+import { fileText } from '../../config/settings-words.ts';
+import { OWNER_ONLY, replaceFile, systemFiles } from '../../env/files.ts';
+
+/** Returns null, or the error reply. */
+export function rewriteConfigFile(path: string, values: SettingValues): string | null {
+  if (path === '') return 'ERR The server is running without a config file';
+  try {
+    const text = rewriteConfig(fileText(readFileSync(path)), values);
+    replaceFile(systemFiles, dirname(path), basename(path), Buffer.from(text, 'latin1'), OWNER_ONLY);
+    return null;
+  } catch (error) {
+    return `ERR Rewriting config file: ${(error as Error).message}`;
+  }
+}

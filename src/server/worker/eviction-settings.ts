@@ -1,0 +1,32 @@
+/** Copies the settings of eviction to a worker. */
+
+import { readKeyUsage } from '../../commands/server/key-usage-setting.ts';
+import type { SettingsStore } from '../../config/settings-store.ts';
+import type { Evictor } from '../../engine/dispatch/evictor.ts';
+import type { MemoryBudget } from '../../engine/dispatch/memory-budget.ts';
+import { evictionPolicy } from '../../storage/keyspace/eviction-policy.ts';
+import type { KeyUsage } from '../../storage/keyspace/key-usage.ts';
+
+/** Up to this tenacity the patience grows by 50 µs a step, then by 15 %. */
+const LINEAR_TENACITY = 10;
+
+export function readEvictionSettings(
+  settings: SettingsStore,
+  usage: KeyUsage,
+  memory: MemoryBudget,
+  evictor: Evictor,
+): void {
+  readKeyUsage(settings, usage);
+  memory.maxBytes = settings.number('maxmemory');
+  memory.isLimited = memory.maxBytes !== 0 || settings.text('memory-rule') !== '';
+  evictor.setPolicy(evictionPolicy(settings.text('maxmemory-policy')));
+  evictor.evictsOnReplica = !settings.flag('replica-ignore-maxmemory');
+  evictor.samples = settings.number('maxmemory-samples');
+  evictor.patienceMs = patienceOf(settings.number('maxmemory-eviction-tenacity'));
+}
+
+/** Milliseconds, as in Redis: 0.5 by default, no limit at 100. */
+function patienceOf(tenacity: number): number {
+  if (tenacity <= LINEAR_TENACITY) return 0.05 * tenacity;
+  return tenacity < 100 ? 0.5 * 1.15 ** (tenacity - LINEAR_TENACITY) : Number.POSITIVE_INFINITY;
+}

@@ -1,0 +1,27 @@
+/** Notes events for LATENCY that are not commands, if they take longer than latency-monitor-threshold. */
+import type { LatencyEvent, LatencyEvents } from '../../engine/stats/latency-events.ts';
+import type { Clock } from '../../env/clock.ts';
+
+export class LatencyMonitor {
+  /** 0: off. */
+  thresholdMs = 0;
+  private readonly events: LatencyEvents;
+  private readonly clock: Clock;
+
+  constructor(events: LatencyEvents, clock: Clock) {
+    this.clock = clock;
+    this.events = events;
+  }
+
+  note(event: LatencyEvent, ms: number): void {
+    if (this.thresholdMs > 0 && ms >= this.thresholdMs) this.events.add(event, ms, this.clock.wallMs());
+  }
+
+  /** Runs and times `run`. */
+  time<T>(event: LatencyEvent, run: () => T): T {
+    const beganMs = this.clock.steadyMs();
+    const result = run();
+    this.note(event, this.clock.steadyMs() - beganMs);
+    return result;
+  }
+}

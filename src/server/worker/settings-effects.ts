@@ -1,0 +1,208 @@
+/** What CONFIG SET does beyond storing the new value. Settings that are simply read need nothing here. */
+
+import type { SettingsStore } from '../../config/settings-store.ts';
+import type { Users } from '../../engine/acl/users.ts';
+import { setHistoryRules } from '../../engine/api/history-rules.ts';
+import { SAVE } from '../../engine/stats/save-state.ts';
+import type { Host } from '../../env/host.ts';
+import { switchFeed } from '../../features/replication/feed/feed-switch.ts';
+import { hasFewReplicas } from '../../features/replication/master/good-replicas.ts';
+import { switchRole } from '../../features/replication/replica/role-switch.ts';
+import type { StreamLog } from '../../storage/backlog/stream-log.ts';
+import type { JournalControl } from '../../storage/journal/journal-control.ts';
+import { type JournalMemory, POLICY } from '../../storage/journal/journal-memory.ts';
+import type { ShardAccess } from '../../storage/shard/shard-access.ts';
+import { STATE } from '../../storage/shard/shared-memory.ts';
+import { TLS_MATERIAL } from '../net/tls-material.ts';
+import { TLS_REFUSED, type TlsStore, updateTls } from '../net/tls-store.ts';
+import { placeOf } from '../persistence/data-directory.ts';
+import { lockDataSet, unlockDataSet, WORK, workUnderWay } from '../persistence/data-set-lock.ts';
+import { claimOnce } from '../persistence/folder-claim.ts';
+import { turnJournalOff, turnJournalOn, wantedPolicies } from '../persistence/journal-switch.ts';
+import { switchMemoryRules } from '../persistence/memory-rule-switch.ts';
+import { switchRules } from '../persistence/rule-switch.ts';
+import { underAllLatches } from '../threads/all-latches.ts';
+import { mostClients } from '../threads/open-files.ts';
+import { setDefaultPassword } from '../threads/user-settings.ts';
+import { wantedWorkers } from '../threads/worker-count.ts';
+
+/** A rewrite of the journal must end within 20 s. */
+const RETRY_MS = 2;
+const RETRIES = 10_000;
+/** File descriptors of a thread's event loop. */
+const FILES_PER_WORKER = 5;
+
+export interface SettingsTargets {
+  host: Host;
+  users: Users;
+  settings: SettingsStore;
+  access: ShardAccess;
+  mostWorkers: number;
+  journal: JournalControl;
+  journalMemory: JournalMemory;
+  /** Words of SAVE. */
+  saves: Float64Array;
+  /** Number of open connections. */
+  clients: () => number;
+  /** The code of all function libraries (latin1). Called under all latches. */
+  libraries: () => string[];
+  stream: StreamLog;
+  tls: TlsStore;
+  log: (text: string) => void;
+  /** Has the acceptor make this server a replica, or a master. */
+  replicate: () => void;
+  /** Has the acceptor listen as the settings say. */
+  listen: () => void;
+}
+
+/** Called after the new value is stored. Return null, or why the change is not possible. */
+const EFFECTS: Readonly<Record<string, (targets: SettingsTargets) => string | null>> = {
+  // after EXEC; otherwise CONFIG SET asks the acceptor itself
+  port: listen,
+  'tls-port': listen,
+  bind: listen,
+  'http-port': listen,
+  'http-bind': listen,
+  'cluster-announce-ip': listen,
+  'cluster-announce-hostname': listen,
+  'cluster-announce-port': listen,
+  'cluster-announce-tls-port': listen,
+  maxclients: checkClients,
+  workers: checkWorkers,
+  'raft-regions': ({ settings, journal }) =>
+    settings.flag('raft') && settings.number('raft-regions') > journal.shards
+      ? `there cannot be more regions than the ${journal.shards} shards`
+      : null,
+  appendfsync: applyPolicies,
+  'shard-appendfsync': applyPolicies,
+  'durability-rule': ({ settings, access, journalMemory }) =>
+    switchRules({ access, memory: journalMemory }, settings.text('durability-rule')),
+  'history-rule': ({ settings, access, host }) => {
+    underAllLatches(access, () => setHistoryRules(access.process, settings.text('history-rule'), host.clock.wallMs()));
+    return null;
+  },
+  'memory-rule': ({ settings, access }) => {
+    switchMemoryRules(access, settings.text('memory-rule'));
+    return null;
+  },
+  'min-replicas-to-write': checkReplicas,
+  'min-replicas-max-lag': checkReplicas,
+  replicaof: (targets) => {
+    targets.stream.link.reset();
+    return replicate(targets);
+  },
+  'replica-read-only': replicate,
+  'replica-serve-stale-data': replicate,
+  'replica-ignore-apply-errors': replicate,
+  'feed-backlog-size': ({ settings, access, stream }) => {
+    if ((access.stateBits() & STATE.loading) !== 0) return 'the data set is being loaded';
+    underAllLatches(access, () => switchFeed(settings, access, stream));
+    return null;
+  },
+  appendonly: switchJournal,
+  requirepass: ({ users, settings }) => {
+    setDefaultPassword(users, settings.text('requirepass'));
+    return null;
+  },
+  ...Object.fromEntries(TLS_MATERIAL.map((name) => [name, configureTls])),
+};
+
+/** Applies changed settings. Returns null, or the first problem. */
+export function applySettings(names: readonly string[], targets: SettingsTargets): string | null {
+  for (const name of names) {
+    const problem = EFFECTS[name]?.(targets) ?? null;
+    if (problem !== null) return problem;
+  }
+  return null;
+}
+
+function checkReplicas({ settings, access, stream, host }: SettingsTargets): null {
+  const areFew = hasFewReplicas(settings, stream.replicas, host.clock.monotonicMs());
+  underAllLatches(access, () => access.setState(STATE.fewReplicas, areFew));
+  return null;
+}
+
+function replicate(targets: SettingsTargets): null {
+  const { settings, access, stream } = targets;
+  underAllLatches(access, () => switchRole(settings, access, stream));
+  checkReplicas(targets);
+  targets.replicate();
+  return null;
+}
+
+function listen(targets: SettingsTargets): null {
+  targets.listen();
+  return null;
+}
+
+function configureTls({ settings, tls, log }: SettingsTargets): string | null {
+  // without a port, nothing uses it yet
+  if (settings.number('tls-port') === 0) return null;
+  const problem = updateTls(settings, tls);
+  if (problem === null) return null;
+  log(problem);
+  return TLS_REFUSED;
+}
+
+function checkClients({ settings, journal, clients }: SettingsTargets): string | null {
+  const most = mostClients(clients(), journal.shards);
+  if (settings.number('maxclients') <= most) return null;
+  return `The operating system is not able to handle the specified number of clients, try with ${most}`;
+}
+
+/** The acceptor starts and ends the threads (pool/worker-pool.ts). */
+function checkWorkers({ settings, access, journal, clients, mostWorkers }: SettingsTargets): string | null {
+  const wanted = wantedWorkers(settings.number('workers'), mostWorkers);
+  if (wanted > mostWorkers) return `this server was started with max-workers ${mostWorkers}`;
+  const added = wanted - access.owners.running().filter((worker) => worker < wanted).length;
+  if (added === 0) return null;
+  const most = mostClients(clients(), journal.shards) - added * FILES_PER_WORKER;
+  if (settings.number('maxclients') <= most) return null;
+  return `more threads need more open files than the system allows, try with maxclients ${Math.max(most, 1)}`;
+}
+
+/** Changes when journals are synced, not which shards have one. */
+function applyPolicies({ settings, journal }: SettingsTargets): string | null {
+  const wanted = wantedPolicies(settings, journal.shards);
+  for (let shard = 0; shard < journal.shards; shard++) {
+    if (journal.policy(shard) !== POLICY.none) journal.setPolicy(shard, wanted[shard]);
+  }
+  return null;
+}
+
+function switchJournal(targets: SettingsTargets): string | null {
+  const { host, settings, access, journal, journalMemory, saves, libraries } = targets;
+  const isDone = (): boolean => settings.flag('appendonly') === (journal.policy(0) !== POLICY.none);
+  const work = workUnderWay(access.process);
+  if ((work === 0 || work === WORK.rewrite) && isDone()) return null;
+  const busy = waitForDataSet(access.process, saves);
+  if (busy !== null) return busy;
+  try {
+    if (isDone()) return null;
+    if (!settings.flag('appendonly')) return turnJournalOff(access, journalMemory);
+    const place = placeOf(settings);
+    const policies = wantedPolicies(settings, journal.shards);
+    return claimOnce(access.process, place, host) ?? turnJournalOn(place, access, journalMemory, policies, libraries);
+  } catch (error) {
+    if (error instanceof Error && 'syscall' in error) return error.message;
+    throw error;
+  } finally {
+    unlockDataSet(access.process);
+  }
+}
+
+/**
+ * Locks the data set. Returns null, or why that is not possible. Stops a rewrite of the journal, whose files would belong to the old data
+ * set. Does not wait for a reload, which needs this thread.
+ */
+function waitForDataSet(process: Int32Array, saves: Float64Array): string | null {
+  const word = new Int32Array(new SharedArrayBuffer(4));
+  for (let i = 0; i < RETRIES; i++) {
+    const work = lockDataSet(process, WORK.journalSwitch);
+    if (work === 0) return null;
+    if (work === WORK.reload) return 'the data set is being loaded';
+    if (work === WORK.rewrite) saves[SAVE.stop] = 1;
+    Atomics.wait(word, 0, 0, RETRY_MS);
+  }
+  return 'a rewrite of the journal is under way and does not end';
+}

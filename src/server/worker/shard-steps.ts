@@ -1,0 +1,114 @@
+/** Lets asynchronous work of a worker use a shard in short steps. The event loop runs between them. */
+import { latchFor } from '../../../native-free-shm/deferred-cleanup.ts';
+import { SPIN_MICROS } from '../../engine/dispatch/command-latches.ts';
+import type { KeyEvent } from '../../storage/keyspace/key-events.ts';
+import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
+import { INTEREST, SHARD, STATE } from '../../storage/shard/shared-memory.ts';
+import type { WorkerThread } from './worker-thread.ts';
+
+export const KEYS_PER_STEP = 64;
+const SLICE_MS = 1;
+/** Not every reason to wait ends with a ring of the doorbell. */
+const RETRY_MS = 10;
+
+export interface Deletion {
+  db: number;
+  event: KeyEvent | null;
+  /** It waits while one of these bits of STATE is set. */
+  waitBits(): number;
+}
+
+export class ShardSteps {
+  private readonly worker: WorkerThread;
+  private readonly waiting = new Set<() => void>();
+  private sliceEndMs = 0;
+
+  constructor(worker: WorkerThread) {
+    this.worker = worker;
+  }
+
+  /** The doorbell has rung. */
+  continue(): void {
+    if (this.waiting.size > 0) for (const wake of this.waiting) wake();
+  }
+
+  /** Resolves at the next ring of the doorbell, or a moment later. */
+  nextRing(): Promise<void> {
+    return new Promise((resolve) => {
+      const wake = (): void => {
+        timer.close();
+        this.waiting.delete(wake);
+        resolve();
+      };
+      const timer = this.worker.host.after(RETRY_MS, wake);
+      this.waiting.add(wake);
+    });
+  }
+
+  /** Runs `step` under the latch. It must not change keys. */
+  async read<T>(shard: number, step: (ks: Keyspace) => T): Promise<T> {
+    const { host, access } = this.worker;
+    if (host.clock.steadyMs() >= this.sliceEndMs) {
+      await new Promise<void>((resolve) => host.soon(resolve));
+      this.sliceEndMs = host.clock.steadyMs() + SLICE_MS;
+    }
+    const latch = access.latches[shard];
+    while (!latch.acquireSpin(SPIN_MICROS) && !latchFor(latch)) await this.nextRing();
+    try {
+      return step(access.spaces[shard]);
+    } finally {
+      latch.release();
+    }
+  }
+
+  /**
+   * Deletes the entries that `choose` returns under the latch, with records for journal and replicas. Waits while the journal is behind.
+   * The keys live on at another server, so their histories get no entry. Returns their number.
+   */
+  async delete(shard: number, { db, event, waitBits }: Deletion, choose: (ks: Keyspace) => number[]): Promise<number> {
+    const { access, executor, dispatcher, durability } = this.worker;
+    for (; ; await this.nextRing()) {
+      this.worker.readClock();
+      const count = await this.read(shard, (ks) => {
+        const isSettling = (access.headers[shard].i32[SHARD.interest] & INTEREST.settling) !== 0;
+        const isPaused = (access.stateBits() & (waitBits() | STATE.loading | STATE.shuttingDown)) !== 0;
+        if (isSettling || isPaused || executor.ctx.records.isBehind(shard, executor.ctx.monotonicMs)) return null;
+        const entries = choose(ks);
+        if (entries.length > 0) this.deleteEntries(ks, db, entries, event);
+        return entries.length;
+      });
+      if (count === 0) return 0;
+      durability.drainAll();
+      dispatcher.publish();
+      if (count !== null) return count;
+    }
+  }
+
+  private deleteEntries(ks: Keyspace, db: number, entries: number[], event: KeyEvent | null): void {
+    const { executor, args, reply, access, pushes } = this.worker;
+    const { ctx } = executor;
+    ctx.held[0] = ks.shard;
+    ctx.heldCount = 1;
+    // no client has made the change, so NOLOOP hides it from none
+    pushes.reads.client = -1;
+    ctx.begin(args, reply, db, executor.enterShards(), true);
+    ctx.writes = true;
+    try {
+      for (const h of entries) {
+        ctx.changes?.addKey(ks.shard, ks.hashOf(h));
+        access.versions[ks.shard].noteKey(ks.hashOf(h));
+        const record = ctx.effectIn(ks, db, 2);
+        record.argText('DEL');
+        ks.key(h);
+        ctx.signalKeyEvent(ks, db, ks.kBuf, ks.kStart, ks.kEnd, event);
+        record.arg(ks.kBuf, ks.kStart, ks.kEnd);
+        ks.remove(db, h);
+      }
+      ctx.dirty = entries.length;
+      ctx.stageEffects(null);
+      ctx.publish();
+    } catch (error) {
+      executor.poison(error);
+    }
+  }
+}

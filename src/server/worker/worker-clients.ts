@@ -1,0 +1,263 @@
+/** The connections of one worker. */
+
+import type { Socket } from 'node:net';
+import { mayKeepSubscriptions } from '../../engine/api/permission.ts';
+import { type ServerContext, Session } from '../../engine/api/session.ts';
+import type { ClientRecords } from '../../engine/stats/client-records.ts';
+import { COUNTER } from '../../engine/stats/server-counters.ts';
+import type { CommandConnection, ReplyTaker } from '../../features/http/command-connection.ts';
+import type { Args } from '../../resp/args.ts';
+import { refuseTooMany } from '../main/new-connections.ts';
+import { Connection, type ConnectionThread } from '../net/connection.ts';
+import { LocalSocket } from '../net/local-socket.ts';
+import { packSession, unpackSession } from '../net/packed-session.ts';
+import {
+  addressText,
+  adoptSocket,
+  isEncrypted,
+  type ReadBuffer,
+  releaseHandle,
+  socketFd,
+  socketOf,
+} from '../net/socket-adoption.ts';
+import type { TlsHandshakes } from '../net/tls-handshakes.ts';
+import type { MovingClient } from '../threads/routing-messages.ts';
+
+/** Tells a client with RESP3 to empty its cache. */
+const INVALIDATE_ALL = Buffer.from('>2\r\n$10\r\ninvalidate\r\n_\r\n');
+
+export interface WorkerClientsParts {
+  server: ServerContext;
+  thread: ConnectionThread;
+  readBuffer: ReadBuffer | null;
+  handshakes: TlsHandshakes;
+  /** Plain TCP connections can move to other workers. */
+  canMove: boolean;
+  /** Called when a TCP connection of this worker has ended. */
+  finished: () => void;
+  /** CLIENT KILL may concern the connection to the master, which is not one of these. */
+  masterKilled: () => void;
+}
+
+export class WorkerClients {
+  private readonly connections = new Map<number, Connection>();
+  private readonly parts: WorkerClientsParts;
+  private readonly records: ClientRecords;
+
+  constructor(parts: WorkerClientsParts) {
+    this.parts = parts;
+    this.records = parts.server.clients;
+  }
+
+  /** Takes over a new socket. `unixPath`: the path of a Unix socket, '' for TCP. `nodePort`: see Session. */
+  adopt(socket: Socket, unixPath: string, nodePort = -1): void {
+    const { server, thread, readBuffer, finished } = this.parts;
+    const isUnixSocket = unixPath !== '';
+    // the acceptor has checked TCP connections
+    const isTooMany = isUnixSocket && this.records.count() >= server.settings.number('maxclients');
+    const session = isTooMany ? null : this.newSession(socket, unixPath);
+    if (session === null) {
+      thread.counters[COUNTER.connectionsRejected]++;
+      refuseTooMany(socket);
+      if (!isUnixSocket) finished();
+      return;
+    }
+    session.nodePort = nodePort;
+    session.isTls = 'encrypted' in socket;
+    adoptSocket(thread.host, socket, readBuffer, (adopted) => this.connect(adopted, session));
+  }
+
+  /** For the HTTP port, which keeps `socket` and runs commands for it. Null: there are too many clients. */
+  open(socket: Socket, taker: ReplyTaker): CommandConnection | null {
+    const session = this.newSession(socket, '');
+    if (session === null) return null;
+    const local = new LocalSocket(taker);
+    const connection = this.connect(local, session);
+    return {
+      session,
+      run: (buf, start, end) => void connection.onBytes(buf, start, end),
+      taken: (bytes) => local.taken(bytes),
+      close: () => connection.close(),
+    };
+  }
+
+  /** Null: there is no record left for a client. */
+  private newSession(socket: Socket, unixPath: string): Session | null {
+    const { server, thread } = this.parts;
+    const isUnixSocket = unixPath !== '';
+    const addr = isUnixSocket ? `${unixPath}:0` : addressText(socket.remoteAddress, socket.remotePort);
+    const laddr = isUnixSocket ? `${unixPath}:0` : addressText(socket.localAddress, socket.localPort);
+    const id = this.records.nextId();
+    const nowMs = server.monotonicMs();
+    const record = this.records.open({ id, addr, laddr, fd: socketFd(socket), nowMs, isUnixSocket });
+    if (record < 0) return null;
+    thread.counters[COUNTER.connectionsReceived]++;
+    server.users.sync();
+    const session = new Session(server, id);
+    session.record = record;
+    session.addr = addr;
+    session.laddr = laddr;
+    session.isUnixSocket = isUnixSocket;
+    session.createdMs = session.nowMs = nowMs;
+    return session;
+  }
+
+  private connect(socket: Socket | LocalSocket, session: Session): Connection {
+    const { thread, canMove } = this.parts;
+    const isFixed = !canMove || socket instanceof LocalSocket || session.isUnixSocket || isEncrypted(socket);
+    if (isFixed) thread.counters[COUNTER.fixedConnections]++;
+    const connection = new Connection(socket, session, thread, isFixed);
+    this.connections.set(session.id, connection);
+    return connection;
+  }
+
+  /** As `adopt`, for a new TCP connection that has to make a TLS handshake first. */
+  beginTls(socket: Socket, nodePort: number): void {
+    const { handshakes, finished } = this.parts;
+    handshakes.begin(socket, { onSecure: (secure) => this.adopt(secure, '', nodePort), onFailure: finished });
+  }
+
+  /** Tells a client why it is disconnected, after its TLS handshake. */
+  denyTls(socket: Socket, reply: string): void {
+    this.parts.handshakes.begin(socket, {
+      onSecure: (secure) => secure.end(reply, () => secure.destroy()),
+      onFailure() {},
+    });
+  }
+
+  /** Called when a connection has closed. */
+  forget(session: Session): void {
+    const connection = this.connections.get(session.id);
+    if (connection === undefined) return;
+    this.connections.delete(session.id);
+    const { server, thread, finished } = this.parts;
+    if (connection.isFixed) thread.counters[COUNTER.fixedConnections]--;
+    session.leave();
+    session.closePast();
+    session.feed?.end();
+    session.relayed?.end();
+    const subscriptions = server.pushes.leaving(session);
+    // after the first step no push is sent
+    if (subscriptions.next().done !== true) server.cleanup.add(subscriptions);
+    this.records.close(session.record);
+    if (!session.isUnixSocket && !connection.isLocal) finished();
+  }
+
+  /** See Connection.moveTo. The connection may have closed. */
+  move(sessionId: number, to: number): void {
+    this.connections.get(sessionId)?.moveTo(to);
+  }
+
+  moveAll(to: number): void {
+    for (const connection of this.connections.values()) connection.moveTo(to);
+  }
+
+  /** Forgets a connection that moves, and returns what its next worker needs. */
+  pack(session: Session, socket: Socket, input: Uint8Array): MovingClient {
+    this.connections.delete(session.id);
+    session.relayed?.end();
+    return { handle: releaseHandle(socket), session: packSession(session), input };
+  }
+
+  /** Takes over a connection from another worker. */
+  unpack({ handle, session: packed, input }: MovingClient): void {
+    const { server, thread, readBuffer } = this.parts;
+    const session = unpackSession(server, packed);
+    const socket = socketOf(handle);
+    this.records.takeOver(session.record, socketFd(socket));
+    thread.counters[COUNTER.connectionMoves]++;
+    adoptSocket(thread.host, socket, readBuffer, (adopted) => this.connect(adopted, session));
+    const connection = this.connections.get(session.id)!;
+    if (session.closeAfterReply || this.records.killWanted(session.record)) return connection.close();
+    if (input.length > 0) connection.continueWith(Buffer.from(input.buffer));
+    if (!this.records.isPinned(session.record)) return;
+    // it became the target of CLIENT TRACKING REDIRECT on its way, so it may have missed invalidations
+    server.pushes.log.wantRedirects(this.records.workerOf(session.record));
+    if (session.resp === 3) connection.stream(INVALIDATE_ALL, 0, INVALIDATE_ALL.length);
+  }
+
+  /** cluster-ports: a node gets another worker when its own ends or returns, and its connections follow. `own`: this worker. */
+  moveToNodes(own: number): void {
+    const topology = this.parts.server.topology.read();
+    if (topology === null) return;
+    for (const { session } of this.connections.values()) {
+      const to = session.nodePort < 0 ? own : (topology.workers[session.nodePort] ?? own);
+      if (to !== own) this.move(session.id, to);
+    }
+  }
+
+  find(sessionId: number): Session | null {
+    return this.connections.get(sessionId)?.session ?? null;
+  }
+
+  /** CLIENT KILL by other workers: closes the marked connections. Called whenever this worker is rung. */
+  closeKilled(): void {
+    if (!this.records.takeKillWanted()) return;
+    this.parts.masterKilled();
+    for (const connection of this.connections.values()) {
+      if (this.records.killWanted(connection.session.record)) connection.close();
+    }
+  }
+
+  /** The next EXEC fails for the clients that watch a key of such a shard. */
+  breakWatches(isInside: (shard: number) => boolean): void {
+    for (const { session } of this.connections.values())
+      if (session.watched.some(({ shard }) => isInside(shard))) this.records.newWatchTicket(session.record);
+  }
+
+  /** For pushes that wait behind a parked command. */
+  dropPushesOf(isLost: (shard: number) => boolean): void {
+    for (const { output } of this.connections.values()) output.pushes.dropIfOf(isLost);
+  }
+
+  /** Closes subscribers to channels that their users may not use any more. */
+  closeUnentitled(): void {
+    this.parts.server.users.sync();
+    for (const connection of this.connections.values())
+      if (!mayKeepSubscriptions(connection.session)) connection.close();
+  }
+
+  /** maxmemory-clients: closes a connection of any worker. That of another worker is marked already. */
+  evict(record: number, id: number): void {
+    const { thread, server } = this.parts;
+    const connection = this.connections.get(id);
+    thread.counters[COUNTER.evictedClients]++;
+    if (connection !== undefined) {
+      thread.logClosing(connection.session, 'Evicting client: ', '');
+      connection.close();
+      return;
+    }
+    server.ringWorker(this.records.workerOf(record));
+  }
+
+  /** Closes all connections when their output has left. */
+  endAll(): void {
+    for (const connection of this.connections.values()) connection.endAfterOutput();
+  }
+
+  /** Closes all sockets without a trace in the server, which has ended. */
+  dropAll(): void {
+    for (const connection of this.connections.values()) connection.drop();
+    this.connections.clear();
+  }
+
+  get count(): number {
+    return this.connections.size;
+  }
+
+  /** Output waits in the outbox. */
+  get owesOutput(): boolean {
+    for (const connection of this.connections.values()) if (connection.owesOutput) return true;
+    return false;
+  }
+
+  /** See Connection.serveInScript. All connections share the buffer and the arguments. */
+  serveInScript(buf: Buffer, args: Args): void {
+    for (const connection of this.connections.values()) connection.serveInScript(buf, args);
+  }
+
+  /** See Connection.sweep. */
+  sweep(nowMs: number, timeoutSeconds: number): void {
+    for (const connection of this.connections.values()) connection.sweep(nowMs, timeoutSeconds);
+  }
+}

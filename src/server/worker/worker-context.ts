@@ -1,0 +1,93 @@
+/** What commands of a worker's clients see of their thread and of the process. */
+
+import { HalfSipHash } from '../../../native-free-shm/half-siphash.ts';
+import { AclLog } from '../../engine/acl/acl-log.ts';
+import { HotKeys } from '../../engine/api/hot-keys.ts';
+import type { ServerContext } from '../../engine/api/session.ts';
+import { SizeLogs } from '../../engine/api/size-logs.ts';
+import { CommandStats } from '../../engine/stats/command-stats.ts';
+import { ErrorStats } from '../../engine/stats/error-stats.ts';
+import { LatencyEvents } from '../../engine/stats/latency-events.ts';
+import { LatencyHistograms } from '../../engine/stats/latency-histograms.ts';
+import { ServerSamples } from '../../engine/stats/server-samples.ts';
+import { ShardLoads } from '../../engine/stats/shard-loads.ts';
+import { SlotLoads } from '../../engine/stats/slot-loads.ts';
+import { SlowLog } from '../../engine/stats/slow-log.ts';
+import { BusStatus } from '../../features/cluster/bus-status.ts';
+import { lifetimeOf } from '../../storage/shard/lifetimes.ts';
+import { loadProgress } from '../../storage/shard/load-progress.ts';
+import { STATE } from '../../storage/shard/shared-memory.ts';
+import { openTopology } from '../../storage/shard/topology.ts';
+import type { WorkerThread } from './worker-thread.ts';
+
+export function workerContext(
+  worker: WorkerThread,
+  waiting: Pick<
+    ServerContext,
+    'watches' | 'pasts' | 'blocked' | 'feedReaders' | 'users' | 'propagate' | 'raft' | 'slots' | 'usedBytes'
+  >,
+): ServerContext {
+  const { start, access, durability } = worker;
+  const { wallMs, steadyMs, monotonicMs } = worker.host.clock;
+  const { identity, shared } = start;
+  return {
+    keyMover: worker.keyMoves,
+    ...waiting,
+    ...identity,
+    settings: worker.settings,
+    commands: worker.commands,
+    clients: worker.clientRecords,
+    commandStats: new CommandStats(start.commandStats, start.worker),
+    errorStats: new ErrorStats(start.errorStats, start.worker),
+    counters: worker.allCounters,
+    samples: new ServerSamples(start.samples),
+    latencyHistograms: new LatencyHistograms(start.latencyHistograms, start.worker),
+    latencyEvents: new LatencyEvents(start.latencyEvents),
+    shardLoads: new ShardLoads(start.shardLoads, start.worker),
+    slotLoads: new SlotLoads(start.slotLoads),
+    latches: access.latches,
+    slowLog: new SlowLog(start.slowLog),
+    aclLog: new AclLog(start.aclLog),
+    ownCounters: worker.counters,
+    sizeLogs: new SizeLogs(new SlowLog(start.largeRequests), new SlowLog(start.largeReplies), worker.settings, wallMs),
+    hotKeys: new HotKeys(
+      start.hotKeys,
+      start.worker,
+      worker.settings,
+      new HalfSipHash(shared.hashKey[0], shared.hashKey[1]),
+      monotonicMs,
+    ),
+    spaces: access.spaces,
+    journals: durability.journals,
+    replication: worker.replication,
+    topology: openTopology(start.topology),
+    bus: start.bus && new BusStatus(start.bus),
+    saves: new Float64Array(start.saves),
+    scripting: worker.scripting,
+    steadyMs,
+    snapshotMemory: access.snapshotMemory,
+    shards: shared.shards.length,
+    owners: access.owners,
+    databases: shared.databases,
+    thread: start.thread,
+    control: worker.control,
+    pushes: worker.pushes,
+    cleanup: worker.cleanup,
+    get loading() {
+      return (access.stateBits() & STATE.loading) !== 0;
+    },
+    get asyncLoading() {
+      return (access.stateBits() & STATE.asyncLoading) !== 0;
+    },
+    loadProgress: () => loadProgress(access.headers),
+    averageTtl: (db) => lifetimeOf(db, access.spaces, access.headers),
+    latchWaits: (shard) => access.latches[shard].waits(),
+    delayedSyncs: () => durability.control.statistic('delayedSyncs'),
+    diskBroken: () => durability.diskBroken(),
+    pauseState: () => access.pauseState(),
+    clockMicros: worker.host.nowMicros,
+    nowMs: wallMs,
+    monotonicMs,
+    ringWorker: (other) => access.ringWorker(other),
+  };
+}

@@ -1,0 +1,186 @@
+/** What commands of a worker's clients do beyond their thread: requests to the acceptor, CONFIG, the log, and the end of the process. */
+
+import { resolve } from 'node:path';
+import type { SettingsStore } from '../../config/settings-store.ts';
+import type { Users } from '../../engine/acl/users.ts';
+import type { ServerControl } from '../../engine/api/server-control.ts';
+import type { Session } from '../../engine/api/session.ts';
+import { ClientRecords } from '../../engine/stats/client-records.ts';
+import { Log, type LogLevel } from '../../engine/stats/log.ts';
+import { realDirectory } from '../../env/files.ts';
+import type { Host } from '../../env/host.ts';
+import type { BusOrder } from '../../features/cluster/bus-orders.ts';
+import type { StreamLog } from '../../storage/backlog/stream-log.ts';
+import { JournalControl } from '../../storage/journal/journal-control.ts';
+import type { ShardAccess } from '../../storage/shard/shard-access.ts';
+import { PROCESS } from '../../storage/shard/shared-memory.ts';
+import { TlsStore } from '../net/tls-store.ts';
+import { crashReport } from '../threads/crash-report.ts';
+import { logSink } from '../threads/log-sink.ts';
+import { RunningScripts } from '../threads/running-scripts.ts';
+import { stackOf } from '../threads/source-places.ts';
+import type { AcceptorLink, AcceptorRequest, FromWorker, ThreadStart } from '../threads/thread-messages.ts';
+import { loadAclFile, saveAclFile, usersAsSetting } from '../threads/user-settings.ts';
+import { rewriteConfigFile } from './config-file.ts';
+import { applySettings } from './settings-effects.ts';
+import { StuckThreads } from './stuck-threads.ts';
+
+/** Nobody waits for the answer. */
+const NO_SESSION = 0;
+
+export class WorkerControl implements ServerControl {
+  private readonly host: Host;
+  private readonly start: ThreadStart;
+  private readonly port: AcceptorLink;
+  private readonly access: ShardAccess;
+  private readonly settings: SettingsStore;
+  readonly stuckThreads: StuckThreads;
+  private readonly users: Users;
+  private readonly stream: StreamLog;
+  readonly feed: ServerControl['feed'];
+  /** By session: see `ask`. */
+  private readonly onErrors = new Map<number, () => void>();
+  private readonly busOrders = new Map<number, BusOrder[]>();
+
+  constructor(
+    host: Host,
+    start: ThreadStart,
+    port: AcceptorLink,
+    access: ShardAccess,
+    settings: SettingsStore,
+    users: Users,
+    stream: StreamLog,
+    feed: ServerControl['feed'],
+  ) {
+    this.host = host;
+    this.start = start;
+    this.port = port;
+    this.access = access;
+    this.settings = settings;
+    this.stuckThreads = new StuckThreads(access, settings);
+    this.users = users;
+    this.stream = stream;
+    this.feed = feed;
+  }
+
+  /** Sends a message to the acceptor. `handles`: those of sockets in the message. */
+  send(message: FromWorker, handles?: object[]): void {
+    this.port.postMessage(message, handles as ArrayBuffer[] | undefined);
+  }
+
+  logAt(level: LogLevel, text: string): void {
+    this.send({ kind: 'log', level, text });
+  }
+
+  log(text: string): void {
+    this.logAt('notice', text);
+  }
+
+  ask(session: Session, request: AcceptorRequest, onError?: () => void): void {
+    // a script cannot wait for the reply
+    if (session.isExecuting && session.multi === null)
+      throw new Error(`${request.kind} needs the command flag noscript`);
+    session.park();
+    if (onError !== undefined) this.onErrors.set(session.id, onError);
+    if (request.kind === 'cluster') this.busOrdersOf(session.id).push(...request.orders);
+    else this.send({ ...request, worker: this.start.worker, session: session.id });
+  }
+
+  /** The CLUSTER commands of one EXEC leave in one message, so that no packet of another node comes between them. */
+  private busOrdersOf(session: number): BusOrder[] {
+    const known = this.busOrders.get(session);
+    if (known !== undefined) return known;
+    const orders: BusOrder[] = [];
+    this.busOrders.set(session, orders);
+    queueMicrotask(() => {
+      this.busOrders.delete(session);
+      this.send({ kind: 'cluster', orders, worker: this.start.worker, session });
+    });
+    return orders;
+  }
+
+  /** The acceptor has answered; the session may be gone. */
+  answered(session: number, reply: string): void {
+    if (reply.startsWith('-')) this.onErrors.get(session)?.();
+    this.onErrors.delete(session);
+  }
+
+  stuckError(): string | null {
+    return this.stuckThreads.error();
+  }
+
+  setActiveExpire(on: boolean): void {
+    Atomics.store(this.access.process, PROCESS.expiryPaused, on ? 0 : 1);
+  }
+
+  skipChecksums(on: boolean): void {
+    Atomics.store(this.access.process, PROCESS.checksumsSkipped, on ? 1 : 0);
+  }
+
+  sleepSync(ms: number): void {
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
+  }
+
+  directory(base: string, path: string): string | null {
+    return realDirectory(resolve(base, path));
+  }
+
+  rewriteConfig(): string | null {
+    const user = usersAsSetting(this.settings, this.users);
+    // the master of a cluster node is in nodes.conf
+    const replicaof = this.start.bus === null ? this.settings.text('replicaof') : '';
+    return rewriteConfigFile(this.start.identity.configFile, { ...this.settings.all(), user, replicaof });
+  }
+
+  loadUsers(): string | null {
+    return loadAclFile(this.settings, this.users);
+  }
+
+  saveUsers(): string | null {
+    return saveAclFile(this.settings, this.users);
+  }
+
+  settingsChanged(names: readonly string[]): string | null {
+    const { host, start, settings, access, users } = this;
+    return applySettings(names, {
+      host,
+      users,
+      settings,
+      access,
+      journal: new JournalControl(start.journal),
+      mostWorkers: start.shared.mostWorkers,
+      journalMemory: start.journal,
+      saves: new Float64Array(start.saves),
+      clients: () => new ClientRecords(start.clients, -1).count(),
+      libraries: () => new RunningScripts(start.scripts).libraryCodes(),
+      stream: this.stream,
+      tls: new TlsStore(start.tls),
+      log: (text) => this.logAt('warning', text),
+      replicate: () => this.send({ kind: 'replicate', worker: start.worker, session: NO_SESSION }),
+      listen: () => this.send({ kind: 'listen', worker: start.worker, session: NO_SESSION }),
+    });
+  }
+
+  crash(kind: 'segfault' | 'panic' | 'restart' | 'oom'): void {
+    const error = new Error(`DEBUG ${kind.toUpperCase()}`);
+    if (kind !== 'segfault') this.die(error);
+    this.report(stackOf(new Error(`crashed by signal: SIGSEGV, for ${error.message}`)));
+    this.host.kill('SIGSEGV');
+  }
+
+  private report(text: string): void {
+    if (!this.settings.flag('crash-log-enabled')) return;
+    const { host, start, access } = this;
+    const { wallMs } = host.clock;
+    const log = new Log(process.pid, wallMs, logSink(this.settings.path('logfile'), host));
+    log.line('warning', crashReport(`worker ${start.worker}: ${text}`, access, host.clock.monotonicMs()));
+  }
+
+  /** Ends the server with a crash report: no thread can be missing (rule "half a change ends the process"). */
+  die(error: unknown): never {
+    const text = stackOf(error);
+    this.report(text);
+    this.host.complain(`worker ${this.start.worker} failed and ends the process: ${text}`);
+    this.host.exit(1, text);
+  }
+}

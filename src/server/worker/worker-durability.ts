@@ -1,0 +1,73 @@
+/** The journals as a worker sees them: errors of the disk, syncs, and waits for durable positions. */
+import { systemClock } from '../../env/clock.ts';
+import { systemFiles } from '../../env/files.ts';
+import { GroupCommit } from '../../storage/journal/group-commit.ts';
+import { Journal } from '../../storage/journal/journal.ts';
+import { JournalControl } from '../../storage/journal/journal-control.ts';
+import { JOURNAL_STATE, type JournalMemory, POLICY } from '../../storage/journal/journal-memory.ts';
+import type { ShardAccess } from '../../storage/shard/shard-access.ts';
+import { STATE } from '../../storage/shard/shared-memory.ts';
+import type { Durability } from '../net/outbox.ts';
+
+export class WorkerDurability implements Durability {
+  readonly journals: readonly Journal[];
+  readonly control: JournalControl;
+  private readonly groupCommit: GroupCommit;
+  private readonly thread: number;
+  private readonly feedsRounds: boolean;
+
+  /** `syncedForAlways` is called when a sync that replies wait for has run on this thread. */
+  constructor(memory: JournalMemory, access: ShardAccess, thread: number, syncedForAlways: (ms: number) => void) {
+    this.thread = thread;
+    this.feedsRounds = memory.feedsRounds;
+    this.journals = Array.from({ length: memory.shards }, (_, shard) => new Journal(memory, shard, systemFiles));
+    this.control = new JournalControl(memory);
+    this.groupCommit = new GroupCommit({
+      memory,
+      files: systemFiles,
+      clock: systemClock,
+      // also this thread: the round has used up its registration, and replies that it held earlier wait for the ring
+      ring: (waiter) => access.doorbells[waiter].ring(),
+      syncedForAlways,
+    });
+  }
+
+  isAlways(shard: number): boolean {
+    return this.control.policy(shard) === POLICY.always;
+  }
+
+  awaitDurable(stamps: readonly number[] = []): void {
+    // the Raft thread was rung when the journals were drained
+    if (this.feedsRounds) return this.control.register(this.thread);
+    for (let i = 0; i < stamps.length; i += 2) this.control.requestSyncOf(stamps[i]);
+    // a worker that syncs rings the threads that registered before its end; they can run the next sync themselves
+    this.control.register(this.thread);
+    if (stamps.length > 0 || !this.groupCommit.isRunning()) this.control.requestSync();
+  }
+
+  syncHere(): void {
+    if (!this.feedsRounds) this.groupCommit.runIfFast();
+  }
+
+  syncsAlone(): boolean {
+    return this.groupCommit.ranLastRound();
+  }
+
+  diskBroken(): boolean {
+    return this.control.state !== 0;
+  }
+
+  syncFailed(): boolean {
+    return (this.control.state & JOURNAL_STATE.syncFailed) !== 0;
+  }
+
+  /** The journals' state as bits of the process state. */
+  stateBits(): number {
+    return this.control.state === 0 ? 0 : STATE.diskBroken;
+  }
+
+  /** Writes what is published, for instance by maintenance. */
+  drainAll(): void {
+    for (const journal of this.journals) if (journal.enabled && journal.undrained()) journal.drain();
+  }
+}

@@ -1,0 +1,42 @@
+/** The last step of a worker that is out of service and has no connections. */
+
+import { WANT } from '../../engine/pubsub/event-log.ts';
+import { COUNTER } from '../../engine/stats/server-counters.ts';
+import type { WorkerThread } from './worker-thread.ts';
+
+/** Ends the thread, or answers that it has work left. */
+export function endIfIdle(worker: WorkerThread): void {
+  const { host, start, access, control, counters } = worker;
+  worker.dispatcher.poll();
+  if (!isIdle(worker)) return control.send({ kind: 'retired', ends: false });
+  access.mustHoldNothing();
+  worker.durability.drainAll();
+  // the next thread with this number continues these words. Statistics stay, so the sums of INFO never fall
+  worker.pushes.log.want(WANT.redirects, false);
+  counters[COUNTER.scriptHeapBytes] = 0;
+  counters[COUNTER.cachedLinks] = 0;
+  access.heartbeats.rest(start.thread);
+  worker.doorbell.close();
+  control.send({ kind: 'retired', ends: true });
+  host.exit(0, '');
+}
+
+/** False while the thread has something that no other thread could continue. */
+function isIdle({
+  start,
+  access,
+  dispatcher,
+  cleanup,
+  clientRecords,
+  localDeadlines,
+  keyMoves,
+}: WorkerThread): boolean {
+  return (
+    clientRecords.countOf(start.worker) === 0 &&
+    dispatcher.isIdle &&
+    cleanup.isDone &&
+    keyMoves.isIdle &&
+    !access.latchPriority.requested() &&
+    localDeadlines.isEmpty
+  );
+}

@@ -1,0 +1,41 @@
+/** A worker's part in loading the data: an executor, and scripts, that replay records. */
+
+import { CommandContext } from '../../engine/api/command-context.ts';
+import { executorParts } from '../../engine/dispatch/create-worker.ts';
+import { Executor } from '../../engine/dispatch/executor.ts';
+import { failHalfApplied } from '../../engine/dispatch/record-errors.ts';
+import type { EngineParts } from '../../engine/scripting/compiled-engine.ts';
+import { COUNTER_NAMES } from '../../engine/stats/server-counters.ts';
+import { RecordedScripts } from '../persistence/recorded-scripts.ts';
+import { WorkerLoader } from '../persistence/worker-replay.ts';
+import type { WorkerThread } from './worker-thread.ts';
+
+export function workerLoader(worker: WorkerThread, engineParts: Omit<EngineParts, 'host'>): WorkerLoader {
+  const { access, control, scripting, settings, server, timing } = worker;
+  const nowMs = worker.host.clock.wallMs;
+  return new WorkerLoader({
+    host: worker.host,
+    commands: worker.commands,
+    access,
+    send: (message) => control.send(message),
+    fail: (error) => control.die(error),
+    makeExecutor: () => replayExecutor(worker),
+    makeScripts: (executor) => new RecordedScripts({ server, executor, engineParts, timing, nowMs }),
+    library: (code) => scripting.storeLibrary(Buffer.from(code, 'latin1')),
+    delayMicros: () => settings.number('key-load-delay'),
+  });
+}
+
+/** An executor that journals nothing. Its clock is 0, so no key expires during the replay. */
+export function replayExecutor({ host, parts, access, scripting }: WorkerThread): Executor {
+  // INFO counts only commands of clients
+  const counters = new Float64Array(COUNTER_NAMES.length);
+  const ctx = new CommandContext({ ...parts, spaces: access.spaces, shardOfSlot: access.shardOfSlot, counters });
+  ctx.replaysRecords = true;
+  ctx.scripting = scripting;
+  // the limit may have been higher when the records were written
+  ctx.maxBulkBytes = Number.MAX_SAFE_INTEGER;
+  ctx.loadedMs = host.clock.wallMs();
+  access.usage.advance(host.clock.monotonicMs());
+  return new Executor({ ...executorParts(parts), ctx, fail: failHalfApplied });
+}

@@ -1,0 +1,69 @@
+/** Maintenance of a worker's own shards, and of those whose worker is stuck (rule "stuck workers"). */
+import { ShardMaintenance } from '../../engine/dispatch/shard-maintenance.ts';
+import { FIRST_WORKER } from '../../storage/shard/shared-memory.ts';
+import { REST_MS } from '../threads/periodic-tasks.ts';
+import type { WorkerThread } from './worker-thread.ts';
+
+/** Other workers maintain the shards of a worker whose event loop has not turned for this long. */
+const STUCK_MS = 1000;
+
+export interface Maintenance {
+  /** Does some maintenance at the clock of the batch, and continues in the next event loop iteration if there is more. */
+  run(): void;
+  /** Runs in a millisecond and then rings the doorbell, for commands that wait until the time of a shard is lowered. */
+  hurry(): void;
+  /** The interval while the server rests: keys expire as punctually as under load. */
+  restMs(): number;
+}
+
+export function shardMaintenance(worker: WorkerThread): Maintenance {
+  const { host, access, start, executor, args, reply, latency, dispatcher, durability } = worker;
+  const { latches, headers, heartbeats, process } = access;
+  const ownerOf = access.owners.ofShard;
+  const shards = new ShardMaintenance({
+    ...{
+      ctx: executor.ctx,
+      time: executor.time,
+      latches,
+      headers,
+      process,
+      args,
+      reply,
+      steadyMs: host.clock.steadyMs,
+    },
+    owns: (shard) => ownerOf[shard] === start.worker,
+    isAbandoned: (shard) => heartbeats.ageMs(FIRST_WORKER + ownerOf[shard], host.clock.monotonicMs()) > STUCK_MS,
+  });
+  let scheduled = false;
+  const run = (): void => {
+    const hasMore = latency.time('expire-cycle', () => {
+      const more = shards.tick(executor.clockMs);
+      dispatcher.publish();
+      return more;
+    });
+    latency.time('aof-write', () => durability.drainAll());
+    if (!hasMore || scheduled) return;
+    scheduled = true;
+    host.soon(() => {
+      scheduled = false;
+      worker.readClock();
+      run();
+    });
+  };
+  let isHurried = false;
+  const hurry = (): void => {
+    if (isHurried) return;
+    isHurried = true;
+    host.after(1, () => {
+      isHurried = false;
+      worker.readClock();
+      run();
+      worker.doorbell.ring();
+    });
+  };
+  const restMs = (): number => {
+    const everyMs = 1000 / worker.settings.number('hz');
+    return Math.max(Math.min(shards.nextDeadline() - host.clock.wallMs(), REST_MS), everyMs);
+  };
+  return { run, hurry, restMs };
+}

@@ -1,0 +1,118 @@
+/** What a worker does for the acceptor: a handler for each message of `ToWorker`. */
+
+import type { Server, Socket } from 'node:net';
+import { RoundQueue } from '../../features/raft/data/round-queue.ts';
+import { REGION_STEPS } from '../../features/raft/data/worker-regions.ts';
+import { swapData } from '../../features/replication/replica/data-swap.ts';
+import { listenUnix } from '../net/listener.ts';
+import type { MessageHandlers } from '../threads/message-handlers.ts';
+import type { ToWorker } from '../threads/thread-messages.ts';
+import { endIfIdle } from './worker-end.ts';
+import type { WorkerThread } from './worker-thread.ts';
+
+/** With Raft a stop waits this long for held output: a majority may never answer. */
+const QUORUM_PATIENCE_MS = 500;
+
+export function workerHandlers(worker: WorkerThread): MessageHandlers<ToWorker> {
+  const { host, clients, dispatcher, loader, control, durability, doorbell, http, feeds } = worker;
+  let unixServer: Server | null = null;
+  let stopping = false;
+  /** The shutdown does not wait for output that is not durable. */
+  let hurried = false;
+
+  /** Sends all pending output, then closes the connections. */
+  const finish = (): void => {
+    // an element that another worker took for a client of this one must reach it
+    const hasMessages = dispatcher.poll();
+    // output that waits for a broken disk would wait for ever
+    const owesOutput = clients.owesOutput && !durability.diskBroken();
+    if ((hasMessages || owesOutput) && !hurried) {
+      host.soon(finish);
+      return;
+    }
+    clients.endAll();
+    http.close();
+    doorbell.close();
+    control.send({ kind: 'stopped' });
+  };
+
+  return {
+    client: ({ socket, port, nodePort }) => {
+      if (port === 'tcp') clients.adopt(socket, '', nodePort);
+      else if (port === 'tls') clients.beginTls(socket, nodePort);
+      else http.adopt(socket);
+    },
+    'move-clients': ({ orders }) => {
+      for (const { id, to } of orders) clients.move(id, to);
+    },
+    'move-all-clients': ({ to }) => clients.moveAll(to),
+    'client-arrives': ({ client }) => clients.unpack(client),
+    'deny-tls': ({ socket, reply }) => clients.denyTls(socket, reply),
+    'listen-unix': async ({ path, mode }) => {
+      const accept = host.guard((socket: Socket) => clients.adopt(socket, path), undefined);
+      try {
+        const server = await listenUnix(path, mode, accept, (text) => control.logAt('warning', text));
+        unixServer = server;
+        host.atExit(() => server.close());
+        control.send({ kind: 'listening' });
+      } catch (error) {
+        control.send({ kind: 'listen-failed', message: (error as Error).message });
+      }
+    },
+    scan: ({ order }) => loader.scan(order),
+    replay: (request) => loader.replay(request),
+    'load-rdb': ({ path, keepsExpired, share, sumShare, shards }) =>
+      loader.loadRdb(path, keepsExpired, share, sumShare, shards),
+    'load-records': (request) => loader.loadRecords(request),
+    answer: ({ session, reply }) => {
+      control.answered(session, reply);
+      clients.find(session)?.peer?.complete(Buffer.from(reply, 'latin1'));
+    },
+    quiesce: () => {
+      dispatcher.poll();
+      control.send({ kind: 'quiet' });
+    },
+    follow: ({ hasNewMaster }) => {
+      if (hasNewMaster) {
+        worker.blocked.endWrites();
+        worker.keyMoves.noteNewMaster();
+      }
+      worker.masterLink?.follow();
+    },
+    'apply-from': ({ port }) => {
+      worker.rounds = new RoundQueue(worker, port);
+    },
+    'region-step': async ({ step, shards }) => {
+      await REGION_STEPS[step](worker, shards);
+      control.send({ kind: 'region-stepped' });
+    },
+    'load-sync': (request) => loader.loadSync(request),
+    'swap-data': (swap) => swapData(worker, swap),
+    'drop-slots': async ({ slots }) =>
+      (await import('../../features/cluster/node/dropped-slots.ts')).dropSlots(worker, slots),
+    'import-work': async ({ request, work }) => {
+      const { doImportWork } = await import('../../features/cluster/slot-migration/import-work.ts');
+      control.send({ kind: 'import-worked', request, problem: await doImportWork(worker, work) });
+    },
+    'sync-ended': ({ failure }) => worker.masterLink!.syncEnded(failure),
+    'sync-step': ({ client, step }) => feeds.takeStep(client, step),
+    'check-subscriptions': () => {
+      clients.closeUnentitled();
+      control.send({ kind: 'subscriptions-checked' });
+    },
+    'add-rings': ({ rings }) => {
+      worker.rings.add(rings);
+      control.send({ kind: 'rings-added' });
+    },
+    'check-ring': ({ to }) => control.send({ kind: 'ring-checked', isEmpty: dispatcher.transport.isDelivered(to) }),
+    retire: () => endIfIdle(worker),
+    stop: ({ now }) => {
+      hurried = hurried || now;
+      if (stopping) return;
+      stopping = true;
+      if (worker.access.raft !== null) host.after(QUORUM_PATIENCE_MS, () => (hurried = true));
+      unixServer?.close();
+      host.soon(finish);
+    },
+  };
+}

@@ -1,0 +1,36 @@
+/** A worker's ends of the rings to the other workers. */
+import { RingReader, RingWriter } from '../../../native-free-shm/ring.ts';
+import type { WorkerRings } from '../../engine/dispatch/ring-transport.ts';
+import type { ShardAccess } from '../../storage/shard/shard-access.ts';
+import { FIRST_WORKER } from '../../storage/shard/shared-memory.ts';
+import type { Rings } from '../threads/thread-messages.ts';
+
+/** Rings fragment messages; this is the longest value and its frame. */
+const MAX_MESSAGE_BYTES = 1 << 30;
+
+export class RingEnds implements WorkerRings {
+  readonly worker: number;
+  readonly to: (RingWriter | null)[] = [];
+  readonly from: (RingReader | null)[] = [];
+  private readonly access: ShardAccess;
+
+  constructor(worker: number, access: ShardAccess, rings: Rings) {
+    this.worker = worker;
+    this.access = access;
+    this.add(rings);
+  }
+
+  /** Opens the rings of the workers that are new in `rings`. */
+  add(rings: Rings): void {
+    for (let other = this.to.length; other < rings.length; other++) {
+      const doorbell = this.access.doorbells[FIRST_WORKER + other];
+      const [to, from] = [rings[this.worker][other], rings[other][this.worker]];
+      this.to.push(to && new RingWriter(to, doorbell, MAX_MESSAGE_BYTES));
+      this.from.push(from && new RingReader(from, doorbell, MAX_MESSAGE_BYTES));
+    }
+  }
+
+  ringSelf(): void {
+    this.access.ringWorker(this.worker);
+  }
+}

@@ -1,0 +1,124 @@
+/** The periodic tasks of a worker. To add one, add it to the list. When a task begins, the thread holds no latch. */
+
+import { performance } from 'node:perf_hooks';
+import { COUNTER } from '../../engine/stats/server-counters.ts';
+import { ROUND_MS } from '../net/load-meter.ts';
+import { type PeriodicTask, REST_MS } from '../threads/periodic-tasks.ts';
+import { ANY_WORKER } from '../threads/routing-messages.ts';
+import type { WorkerThread } from './worker-thread.ts';
+
+export function workerTasks(worker: WorkerThread): PeriodicTask[] {
+  const { settings, slowScripts, dispatcher, evictor, cleanup, pushes, clients, counters, scripting, feeds } = worker;
+  const { maintenance } = worker;
+  // of earlier threads with this worker's number
+  const earlierBusyMs = counters[COUNTER.busyMs];
+  return [
+    {
+      name: 'maintain shards: expire keys, rehash tables, free memory',
+      get everyMs() {
+        return 1000 / settings.number('hz');
+      },
+      get restMs() {
+        return maintenance.restMs();
+      },
+      run: maintenance.run,
+    },
+    { name: 'find slow scripts of other threads', everyMs: 100, run: () => slowScripts.checkOthers() },
+    {
+      name: 'find stuck threads',
+      everyMs: 500,
+      run: () => worker.control.stuckThreads.check(worker.host.clock.steadyMs()),
+    },
+    { name: 'retry commands that wait for latches', everyMs: 100, run: () => dispatcher.poll() },
+    {
+      name: 'evict keys beyond maxmemory',
+      get everyMs() {
+        return evictor.isBehind ? 1 : 100;
+      },
+      get restMs() {
+        return evictor.isBehind ? 1 : REST_MS;
+      },
+      run: () => evictor.makeRoom(),
+    },
+    {
+      name: 'free removed scripts, report libraries that cannot be loaded, measure the memory of both',
+      everyMs: 1000,
+      run: () => {
+        scripting.freeMemory();
+        // the other workers load a library when they need it, but free a deleted one here
+        if (worker.start.worker === 0 || scripting.libraries.heapBytes > 0) scripting.libraries.sync();
+        counters[COUNTER.scriptHeapBytes] = scripting.heapBytes();
+      },
+    },
+    {
+      name: 'measure the load of the thread, for the HTTP port',
+      get everyMs() {
+        return settings.number('http-port') === 0 ? Number.POSITIVE_INFINITY : 1000;
+      },
+      run: () => {
+        counters[COUNTER.busyMs] = earlierBusyMs + performance.eventLoopUtilization().active;
+      },
+    },
+    {
+      name: 'tell readers of the change feed that it has ended',
+      everyMs: 1000,
+      run: () => worker.server.feedReaders.continue(),
+    },
+    {
+      name: 'report the load, for the routing of connections',
+      everyMs: ROUND_MS,
+      run: () => {
+        const { loadMeter, start, access, control } = worker;
+        const report = loadMeter.report();
+        if (report !== null) control.send({ kind: 'load-report', worker: start.worker, report });
+        loadMeter.isOn =
+          start.movesConnections && access.owners.inService > 1 && settings.text('connection-routing') === 'slot';
+      },
+    },
+    {
+      name: 'give the connections of a node to its worker',
+      everyMs: ROUND_MS,
+      run: () => clients.moveToNodes(worker.start.worker),
+    },
+    {
+      name: 'give the connections of a retiring worker to the others',
+      everyMs: ROUND_MS,
+      run: () => {
+        if (worker.start.worker >= worker.access.owners.inService) clients.moveAll(ANY_WORKER);
+      },
+    },
+    { name: 'close snapshots of connections that have ended', everyMs: 100, run: () => worker.server.pasts.sweep() },
+    { name: 'continue deferred cleanup', everyMs: 100, run: () => cleanup.work() },
+    {
+      name: 'deliver pushes',
+      everyMs: 100,
+      run: () => {
+        pushes.catchUp();
+        pushes.log.ringListeners();
+      },
+    },
+    {
+      name: 'close idle clients',
+      everyMs: 1000,
+      run: (nowMs) => clients.sweep(nowMs, settings.number('timeout')),
+    },
+    {
+      name: 'connect subscribers to members that are back',
+      everyMs: worker.server.raft === null ? Number.POSITIVE_INFINITY : 250,
+      run: () => worker.relay?.sweep(),
+    },
+    { name: 'disconnect replicas that are too slow', everyMs: 1000, run: (nowMs) => feeds.sweep(nowMs) },
+    { name: 'retry commands of the master that wait', everyMs: 100, run: () => worker.masterLink?.continue() },
+    {
+      name: 'expire the own keys of a writable replica',
+      get everyMs() {
+        return worker.localDeadlines.isBehind ? 1 : 100;
+      },
+      get restMs() {
+        return worker.localDeadlines.isBehind ? 1 : counters[COUNTER.localDeadlines] > 0 ? 100 : REST_MS;
+      },
+      run: () => worker.localDeadlines.sweep(worker.executor.clockMs),
+    },
+    { name: 'acknowledge to the master, notice its silence', everyMs: 1000, run: () => worker.masterLink?.sweep() },
+  ];
+}

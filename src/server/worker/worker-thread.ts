@@ -1,0 +1,386 @@
+/** A worker: its parts, and what its event loop does for them. */
+
+import type { Socket } from 'node:net';
+import { Counters } from '../../../native-free-shm/counters.ts';
+import { DeferredCleanup } from '../../../native-free-shm/deferred-cleanup.ts';
+import { SettingsStore } from '../../config/settings-store.ts';
+import { REDIS_VERSION } from '../../config/version.ts';
+import { clientLine } from '../../engine/api/client-line.ts';
+import type { CommandTable } from '../../engine/api/command.ts';
+import type { Session } from '../../engine/api/session.ts';
+import { threadUsers } from '../../engine/api/thread-users.ts';
+import { createWorker, type WorkerParts } from '../../engine/dispatch/create-worker.ts';
+import type { Evictor } from '../../engine/dispatch/evictor.ts';
+import { unsavedError } from '../../engine/dispatch/gate.ts';
+import { PushHub } from '../../engine/pubsub/push-hub.ts';
+import { CompiledEngine } from '../../engine/scripting/compiled-engine.ts';
+import { ScriptRuntime } from '../../engine/scripting/script-runtime.ts';
+import { ScriptStore } from '../../engine/scripting/script-store.ts';
+import { CLIENT_FLAG, ClientRecords } from '../../engine/stats/client-records.ts';
+import { LatencyEvents } from '../../engine/stats/latency-events.ts';
+import { COUNTER_NAMES } from '../../engine/stats/server-counters.ts';
+import { systemFiles } from '../../env/files.ts';
+import type { Host, Timer } from '../../env/host.ts';
+import { quickRandom32 } from '../../env/random.ts';
+import { HttpSockets } from '../../features/http/http-sockets.ts';
+import { KeyMoves } from '../../features/migrate/key-moves.ts';
+import { QuorumWaits } from '../../features/raft/data/quorum-waits.ts';
+import type { RoundQueue } from '../../features/raft/data/round-queue.ts';
+import type { CommandRelay } from '../../features/raft/proxy/command-relay.ts';
+import { ReplicaFeeds } from '../../features/replication/master/replica-feeds.ts';
+import { MasterLink } from '../../features/replication/replica/master-link.ts';
+import { Args } from '../../resp/args.ts';
+import { ReplyWriter } from '../../resp/reply-writer.ts';
+import { StreamLog } from '../../storage/backlog/stream-log.ts';
+import { ShardAccess } from '../../storage/shard/shard-access.ts';
+import { NOTIFY, PROCESS } from '../../storage/shard/shared-memory.ts';
+import { ClientMemory } from '../net/client-memory.ts';
+import type { ConnectionThread } from '../net/connection.ts';
+import { newConnectionLimits } from '../net/connection-limits.ts';
+import { InputBuffers } from '../net/input-buffers.ts';
+import { LoadMeter } from '../net/load-meter.ts';
+import { Outbox } from '../net/outbox.ts';
+import { ReadBuffer } from '../net/socket-adoption.ts';
+import { receiveSockets } from '../net/socket-arrivals.ts';
+import { SyncPacing } from '../net/sync-pacing.ts';
+import { TlsHandshakes } from '../net/tls-handshakes.ts';
+import { TlsStore } from '../net/tls-store.ts';
+import { commandsNamedBy } from '../threads/command-names.ts';
+import { handleMessage } from '../threads/message-handlers.ts';
+import { runPeriodically } from '../threads/periodic-tasks.ts';
+import { endRest, Rest } from '../threads/rest.ts';
+import type { AcceptorLink, ThreadStart, ToWorker } from '../threads/thread-messages.ts';
+import { LatencyMonitor } from './latency-monitor.ts';
+import { ShardSteps } from './shard-steps.ts';
+import { SlowScriptPoller } from './slow-script-poller.ts';
+import { WorkerClients } from './worker-clients.ts';
+import { workerContext } from './worker-context.ts';
+import { WorkerControl } from './worker-control.ts';
+import { WorkerDurability } from './worker-durability.ts';
+import { workerLoader } from './worker-loading.ts';
+import { type Maintenance, shardMaintenance } from './worker-maintenance.ts';
+import { workerHandlers } from './worker-messages.ts';
+import { RingEnds } from './worker-rings.ts';
+import { copySettings } from './worker-settings.ts';
+import { workerTasks } from './worker-tasks.ts';
+
+const LONGEST_TIMER_MS = 2 ** 30;
+
+export class WorkerThread implements ConnectionThread {
+  readonly host: Host;
+  readonly start: ThreadStart;
+  readonly access: ShardAccess;
+  readonly doorbell;
+  readonly rings: RingEnds;
+  readonly settings: SettingsStore;
+  readonly commands: CommandTable;
+  readonly allCounters;
+  readonly counters: Float64Array;
+  readonly latency: LatencyMonitor;
+  readonly durability: WorkerDurability;
+  readonly control: WorkerControl;
+  readonly clientRecords: ClientRecords;
+  readonly clientMemory: ClientMemory;
+  readonly scripting: ScriptRuntime;
+  readonly pushes: PushHub;
+  readonly cleanup: DeferredCleanup;
+  readonly reply = new ReplyWriter();
+  readonly args = new Args();
+  readonly limits = newConnectionLimits();
+  readonly inputs = new InputBuffers();
+  readonly parts: WorkerParts;
+  readonly executor;
+  readonly pipeline;
+  readonly blocked;
+  readonly server;
+  readonly timing;
+  readonly dispatcher;
+  readonly evictor: Evictor;
+  readonly localDeadlines;
+  readonly maintenance: Maintenance;
+  readonly outbox: Outbox;
+  readonly clients: WorkerClients;
+  readonly loadMeter: LoadMeter;
+  readonly http: HttpSockets;
+  readonly slowScripts: SlowScriptPoller;
+  readonly replication: StreamLog;
+  readonly feeds: ReplicaFeeds;
+  /** Only worker 0 has one. */
+  readonly masterLink: MasterLink | null;
+  readonly loader;
+  readonly shardSteps = new ShardSteps(this);
+  readonly keyMoves: KeyMoves;
+  /** Null: Raft is off. */
+  relay: CommandRelay | null = null;
+  /** Only worker 0 has one, with Raft. */
+  rounds: RoundQueue | null = null;
+  private readonly onMessage: (message: ToWorker) => void;
+  private deliversSoon = false;
+  /** Ends the rest of the periodic tasks. */
+  private wakeTasks: () => void = () => {};
+
+  /** `takeMessage`: see SlowScriptPoller. */
+  constructor(host: Host, start: ThreadStart, port: AcceptorLink, takeMessage: () => ToWorker | undefined) {
+    this.host = host;
+    this.start = start;
+    const { wallMs, steadyMs, monotonicMs } = host.clock;
+    const engineParts = { version: REDIS_VERSION, steadyMs };
+    this.cleanup = new DeferredCleanup(steadyMs, host.soon);
+    const { shared, worker, thread } = start;
+    const access = (this.access = new ShardAccess(shared, thread, start.threads));
+    this.doorbell = access.doorbells[thread];
+    this.rings = new RingEnds(worker, access, start.rings);
+    const settings = (this.settings = new SettingsStore(start.settings));
+    const commands = (this.commands = commandsNamedBy(settings.text('rename-command')));
+    this.allCounters = new Counters(start.counters, COUNTER_NAMES, shared.mostWorkers + 1);
+    this.counters = this.allCounters.own(worker);
+    this.latency = new LatencyMonitor(new LatencyEvents(start.latencyEvents), host.clock);
+    const durability = (this.durability = new WorkerDurability(start.journal, access, thread, (ms) =>
+      this.latency.note('aof-fsync-always', ms),
+    ));
+    const users = threadUsers(start.users, commands, settings, access);
+    this.replication = new StreamLog(start.replication, (to) => access.ringWorker(to));
+    const control = (this.control = new WorkerControl(
+      ...([host, start, port, access, settings, users, this.replication] as const),
+      (session, options, wish) => this.feeds.begin(session, options, wish),
+    ));
+    this.clientRecords = new ClientRecords(start.clients, worker);
+    this.clientMemory = new ClientMemory(this.clientRecords, (record, id) => this.clients.evict(record, id));
+    const store = new ScriptStore(start.scripts);
+    this.scripting = new ScriptRuntime(
+      store,
+      () => new CompiledEngine({ ...engineParts, host: this.dispatcher.scripts }),
+      (text) => control.logAt('warning', text),
+    );
+    this.pushes = this.makePushHub();
+    this.keyMoves = new KeyMoves(this);
+    this.parts = {
+      ...{ commands, shared, access, journals: durability.journals, counters: this.counters },
+      ...{
+        users,
+        clients: this.clientRecords,
+        interests: access.interestTables(shared, this.clientRecords.watchWords),
+      },
+      replication: this.replication,
+      ...{ pushes: this.pushes, scripting: this.scripting, cleanup: this.cleanup, rings: this.rings },
+      facts: {
+        stateBits: () => access.stateBits() | durability.stateBits() | this.slowScripts.bits,
+        diskErrorText: () => durability.control.diskErrorText(),
+        stopsWritesAfterFailedSave: () => settings.flag('stop-writes-on-bgsave-error') && settings.text('save') !== '',
+      },
+      ...{ args: this.args, reply: this.reply, random32: quickRandom32 },
+      ...{ nowMs: wallMs, steadyMs, monotonicMs },
+      scheduleBlocked: timerAt(host, () => {
+        this.readClock();
+        this.blocked.expire();
+      }),
+      awaitJournal: (stamps) => durability.awaitDurable(stamps),
+      awaitShardTime: () => this.maintenance.hurry(),
+      fail: (error) => control.die(error),
+      noteEviction: (ms) => this.latency.note('eviction-cycle', ms),
+      makeContext: (waiting) => workerContext(this, waiting),
+      running: access.heartbeats.taskWord(thread),
+    };
+    const { executor, pipeline, blocked, server, timing, dispatcher, evictor, localDeadlines } = createWorker(
+      this.parts,
+    );
+    this.executor = executor;
+    this.pipeline = pipeline;
+    this.blocked = blocked;
+    this.server = server;
+    this.timing = timing;
+    this.dispatcher = dispatcher;
+    this.evictor = evictor;
+    this.localDeadlines = localDeadlines;
+    this.maintenance = shardMaintenance(this);
+    this.outbox = new Outbox({
+      ...{ reply: this.reply, batch: executor.batch, ctx: executor.ctx, journals: durability.journals, durability },
+      unsaved: () => this.unsaved(),
+      schedule: host.soon,
+      quorum: this.makeQuorumWaits(),
+      pacing: new SyncPacing({ connections: () => this.clients.count, syncsAlone: () => durability.syncsAlone() }),
+    });
+    const finished = (): void => void Atomics.add(access.process, PROCESS.finished + thread, 1);
+    this.loadMeter = new LoadMeter(this.counters);
+    this.clients = new WorkerClients({
+      canMove: start.movesConnections,
+      server,
+      thread: this,
+      readBuffer: start.staticReader ? ReadBuffer.get() : null,
+      handshakes: new TlsHandshakes({
+        ...{ host, settings, store: new TlsStore(start.tls) },
+        log: (text) => control.logAt('warning', text),
+      }),
+      finished,
+      masterKilled: () => this.masterLink?.closeIfKilled(),
+    });
+    this.http = new HttpSockets({ server, finished, open: (socket, taker) => this.clients.open(socket, taker) });
+    host.atExit(() => this.http.close());
+    this.feeds = new ReplicaFeeds({
+      ...{ host, files: systemFiles, log: this.replication, worker, limits: this.limits, settings, control },
+      ...{ durability, ctx: executor.ctx, counters: this.counters },
+    });
+    this.masterLink = worker === 0 ? new MasterLink(this) : null;
+    this.slowScripts = new SlowScriptPoller({
+      ...{ host, store, scripts: dispatcher.scripts, clients: this.clients, outbox: this.outbox, takeMessage, thread },
+      log: (text) => control.logAt('warning', text),
+      onMessage: (message) => this.onMessage(message),
+    });
+    this.loader = workerLoader(this, engineParts);
+    const handlers = workerHandlers(this);
+    this.onMessage = (message) => handleMessage(handlers, message, host);
+    settings.onChange(() => copySettings(this));
+  }
+
+  /** Starts to serve. */
+  run(port: AcceptorLink): void {
+    port.on('message', (message: ToWorker) => {
+      this.slowScripts.handleLater();
+      this.onMessage(message);
+    });
+    this.doorbell.listen(this.host.guard(() => this.onRing(), false));
+    const rest = new Rest(this.host, this.access, this.start.thread, this.allCounters);
+    this.wakeTasks = runPeriodically(
+      this.host,
+      workerTasks(this),
+      () => {
+        this.access.mustHoldNothing();
+        return this.beat();
+      },
+      (steadyMs) => rest.begins(steadyMs),
+    );
+    this.scripting.prepareEngine();
+    if (this.settings.number('http-port') !== 0) void this.http.load();
+    Promise.all([receiveSockets(this.start.sockets, this.onMessage), this.loadRelay()]).then(() =>
+      this.control.send({ kind: 'ready' }),
+    );
+  }
+
+  private async loadRelay(): Promise<void> {
+    if (this.server.raft !== null)
+      this.relay = new (await import('../../features/raft/proxy/command-relay.ts')).CommandRelay(this);
+  }
+
+  private makeQuorumWaits(): QuorumWaits | null {
+    const { raft } = this.access;
+    const { journals, control } = this.durability;
+    if (raft === null) return null;
+    return new QuorumWaits({
+      ...{ raft, journals, batch: this.executor.batch, steadyMs: this.host.clock.steadyMs },
+      ringRaftThread: () => control.ringJournalThread(),
+      countError: (line) => this.server.errorStats.count(line, 1, line.length),
+    });
+  }
+
+  private makePushHub(): PushHub {
+    const { start, access, clientRecords } = this;
+    return new PushHub({
+      memory: start.pubsub,
+      worker: start.worker,
+      workers: start.shared.mostWorkers,
+      hashKey: start.shared.hashKey,
+      ringWorker: (worker) => (worker === start.worker ? this.deliverSoon() : access.ringWorker(worker)),
+      isOpen: (record, id) => {
+        const info = clientRecords.read(record);
+        return info?.id === id && (info.flags & CLIENT_FLAG.closing) === 0;
+      },
+      byId: (id) => {
+        const session = this.clients.find(id);
+        return session?.closeAfterReply ? null : session;
+      },
+      noteAllChanges: () => this.noteAllChanges(),
+    });
+  }
+
+  /** Commands of all workers report the keys that they change. This is never switched off: that would need all latches. */
+  noteAllChanges(): void {
+    Atomics.or(this.access.process, PROCESS.notify, NOTIFY.keyspaceEvents);
+  }
+
+  // ---- ConnectionThread
+
+  readClock(): number {
+    endRest(this.access);
+    return this.beat();
+  }
+
+  private beat(): number {
+    const { clock } = this.host;
+    const now = clock.monotonicMs();
+    this.executor.clockMs = clock.wallMs();
+    this.executor.ctx.monotonicMs = now;
+    this.access.usage.advance(now);
+    this.access.heartbeats.beat(this.start.thread, now);
+    this.settings.refresh();
+    this.server.users.sync();
+    this.slowScripts.beforeBatch();
+    return now;
+  }
+
+  forget(session: Session): void {
+    this.clients.forget(session);
+  }
+
+  sendAway(session: Session, socket: Socket, input: Uint8Array, to: number): void {
+    const client = this.clients.pack(session, socket, input);
+    this.control.send({ kind: 'client-leaves', from: this.start.worker, to, client }, [client.handle]);
+  }
+
+  logClosing(session: Session, before: string, after: string): void {
+    const info = this.clientRecords.read(session.record);
+    const line = info === null ? `id=${session.id}` : clientLine(info, this.commands, session.nowMs);
+    this.control.logAt('warning', before + line + after);
+  }
+
+  /** The error that replaces the reply of a write which is not on disk. */
+  private unsaved(): Buffer {
+    const line = Buffer.from(`-${unsavedError(this.durability.control.diskErrorText())}\r\n`, 'latin1');
+    this.server.errorStats.count(line, 1, line.length);
+    return line;
+  }
+
+  // ---- event loop
+
+  /** For this worker's own subscribers. Its doorbell would cost as much as waking another thread. */
+  private deliverSoon(): void {
+    if (!this.deliversSoon) this.host.soon(this.deliverNow);
+    this.deliversSoon = true;
+  }
+
+  private readonly deliverNow = (): void => {
+    this.deliversSoon = false;
+    if (this.pushes.deliver()) this.deliverSoon();
+    this.pushes.log.ringListeners();
+  };
+
+  /** Another thread has rung: a latch is free, a position is durable, or a ring, the event log or a kill word has news. */
+  private onRing(): boolean {
+    this.beat();
+    this.wakeTasks();
+    this.outbox.release();
+    this.relay?.noteChanges();
+    this.clients.closeKilled();
+    this.feeds.continue();
+    this.masterLink?.continue();
+    this.loader.wake();
+    this.rounds?.continue();
+    this.blocked.checkJournals();
+    this.server.feedReaders.continue();
+    this.cleanup.work();
+    this.shardSteps.continue();
+    const more = this.dispatcher.poll();
+    const undelivered = this.pushes.deliver();
+    // a redirected invalidation is a new record in the event log
+    this.pushes.log.ringListeners();
+    return more || undelivered;
+  }
+}
+
+/** Returns a function that sets the time of the next run, in monotonic ms. `run` may be called too early. */
+function timerAt(host: Host, run: () => void): (atMs: number) => void {
+  let timer: Timer | undefined;
+  return (atMs) => {
+    timer?.close();
+    timer = host.after(Math.min(Math.max(atMs - host.clock.monotonicMs(), 0), LONGEST_TIMER_MS), run);
+  };
+}

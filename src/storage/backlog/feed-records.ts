@@ -1,0 +1,80 @@
+/** Parses a range of the replication stream into records, and follows its SELECT, MULTI and EXEC. */
+
+import { Args } from '../../resp/args.ts';
+import { NEED_MORE, RequestReader } from '../../resp/request-reader.ts';
+import type { StreamLog } from './stream-log.ts';
+import type { StreamMark } from './stream-marks.ts';
+
+/** Bytes that are copied out of the stream at once, unless a record is longer. */
+const WINDOW_BYTES = 64 * 1024;
+/** A reply cannot be much longer. */
+const MOST_TRANSACTION_BYTES = 2 ** 30;
+const NO_BYTES = Buffer.alloc(0);
+
+/** What `next` has found. A `control` record is SELECT, MULTI or EXEC. */
+export type Found = 'command' | 'control' | 'end' | 'gone' | 'too large';
+
+export class FeedRecords {
+  /** The last record. Its buffer is a private copy that is not used again. */
+  readonly args = new Args(16);
+  /** Behind the last record. */
+  offset: number;
+  db: number;
+  inTransaction = false;
+  private transactionStart = 0;
+  private readonly log: StreamLog;
+  private readonly end: number;
+  private readonly reader = new RequestReader();
+  private window: Buffer = NO_BYTES;
+  /** Index of `offset` in the window. */
+  private at = 0;
+
+  constructor(log: StreamLog, from: StreamMark, end: number) {
+    this.log = log;
+    this.offset = from.offset;
+    this.db = from.db;
+    this.end = end;
+    // the server has accepted these commands already
+    this.reader.maxBulkBytes = Number.MAX_SAFE_INTEGER;
+  }
+
+  /** `end`: no whole record is left in the range. */
+  next(): Found {
+    const { reader, args } = this;
+    if (!this.inTransaction) this.transactionStart = this.offset;
+    for (;;) {
+      const { window, at } = this;
+      const next = at === window.length ? NEED_MORE : reader.read(window, at, window.length, args);
+      if (next >= 0) return this.take(next);
+      // the stream has no other protocol error than a frame of 2 GiB
+      const stop = next === NEED_MORE ? this.copyMore() : 'too large';
+      if (stop !== null) return stop;
+    }
+  }
+
+  /** Makes a longer window that begins with the incomplete record. */
+  private copyMore(): Found | null {
+    const copied = this.window.length - this.at;
+    const needed = copied === 0 ? 1 : Math.max(this.reader.needBytes, copied + 1);
+    const left = this.end - this.offset;
+    const allowed = this.transactionStart + MOST_TRANSACTION_BYTES - this.offset;
+    if (needed > left) return 'end';
+    if (needed > allowed) return 'too large';
+    this.reader.forget();
+    this.window = Buffer.allocUnsafe(Math.min(Math.max(needed + WINDOW_BYTES, 2 * copied), left, allowed));
+    this.at = 0;
+    return this.log.read(this.offset, this.window) === this.window.length ? null : 'gone';
+  }
+
+  private take(next: number): Found {
+    const { args } = this;
+    this.offset += next - this.at;
+    this.at = next;
+    if (args.count === 0) return 'control';
+    if (args.count === 2 && args.equalsIgnoreCase(0, 'select')) this.db = Number(args.text(1));
+    else if (args.equalsIgnoreCase(0, 'multi')) this.inTransaction = true;
+    else if (args.equalsIgnoreCase(0, 'exec')) this.inTransaction = false;
+    else return 'command';
+    return 'control';
+  }
+}

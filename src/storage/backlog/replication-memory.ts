@@ -1,0 +1,134 @@
+/**
+ * Shared memory of replication: the stream of changes for replicas, the ids of its history, and the replicas themselves.
+ *
+ *   control    lock, database │ positions │ ids │ feeding workers │ a master's positions │ replicas │ table and free list of the chain
+ *   segments   the blocks of the chain (native-free-shm/block-chain.ts); a block that was never used takes no memory
+ *
+ * A position is a *replication offset*: the number of bytes in the stream before it.
+ *
+ * Invariant 1: everything but the replicas is read and changed under the lock. It is taken after all latches, and held only to copy bytes.
+ */
+import type { ChainWords } from '../../../native-free-shm/block-chain.ts';
+import { sharedBytes, wordsOf } from '../../../native-free-shm/shared-bytes.ts';
+import { APPLY_ERROR_BYTES } from './apply-error.ts';
+import { createMarksMemory } from './stream-marks.ts';
+
+const BLOCK_BYTES = 256 * 1024;
+const SEGMENT_BYTES = 2 ** 30;
+/** All bytes that replicas may still need, and the changes of one operation. */
+const MOST_BYTES = 4 * SEGMENT_BYTES - BLOCK_BYTES;
+
+export const ID_DIGITS = 40;
+export const MOST_REPLICAS = 64;
+export const REPLICA_WORDS = 80;
+
+/** The connection of a replica to its master. */
+export const LINK = { none: 0, connecting: 1, syncing: 2, connected: 3, down: 4, handshake: 5 } as const;
+
+/** How far the command FAILOVER has come (src/features/replication/master/failover.ts). */
+export const FAILOVER = { none: 0, waiting: 1, handingOver: 2 } as const;
+
+const LINK_BYTES = 64;
+const FIRST_DOUBLE = 4;
+const IDS_BYTE = 128;
+const FEEDERS_BYTE = 256;
+const MASTER_DOUBLE = 64;
+const REPLICAS_BYTE = 640;
+const TABLE_BYTE = REPLICAS_BYTE + MOST_REPLICAS * REPLICA_WORDS * 4;
+
+export interface ReplicationMemory {
+  control: SharedArrayBuffer;
+  /** See link-state.ts. */
+  link: SharedArrayBuffer;
+  /** See apply-error.ts. */
+  applyError: SharedArrayBuffer;
+  segments: SharedArrayBuffer[];
+  /** See stream-marks.ts. */
+  marks: SharedArrayBuffer;
+  blockBytes: number;
+  blocks: number;
+  workers: number;
+}
+
+/** `mostBytes`: address space for the stream. */
+export function createReplicationMemory(workers: number, id: string, mostBytes = MOST_BYTES): ReplicationMemory {
+  const blocks = Math.floor(Math.min(mostBytes, MOST_BYTES) / BLOCK_BYTES);
+  const bytes = blocks * BLOCK_BYTES;
+  const segments: SharedArrayBuffer[] = [];
+  for (let at = 0; at < bytes; at += SEGMENT_BYTES) segments.push(sharedBytes(Math.min(SEGMENT_BYTES, bytes - at)));
+  const control = sharedBytes(TABLE_BYTE + blocks * 8);
+  const memory = {
+    control,
+    link: sharedBytes(LINK_BYTES),
+    applyError: sharedBytes(APPLY_ERROR_BYTES),
+    segments,
+    marks: createMarksMemory(bytes),
+    blockBytes: BLOCK_BYTES,
+    blocks,
+    workers,
+  };
+  const words = new StreamWords(memory);
+  words.ids.write(id + '0'.repeat(ID_DIGITS), 'latin1');
+  words.f64[words.secondOffset] = -1;
+  words.f64[words.slowest] = words.f64[words.exported] = Number.POSITIVE_INFINITY;
+  words.i32[words.db] = -1;
+  return memory;
+}
+
+/** A thread's views of the control memory, and the index of each word in its array. */
+export class StreamWords implements ChainWords {
+  readonly i32: Int32Array;
+  readonly f64: Float64Array;
+  // Int32
+  readonly lock = 0;
+  /** Database of the last record; -1: the next one begins with SELECT. */
+  readonly db = 1;
+  readonly freeCount = 2;
+  readonly freshCount = 3;
+  /** 1: changes are recorded. */
+  readonly isOpen = 4;
+  /** 1: this server is a replica, and its stream is that of its master. */
+  readonly follows = 5;
+  /** Counts how often the chain was emptied. */
+  readonly era = 7;
+  /** See FAILOVER. It stands behind the doubles. */
+  readonly failover = 24;
+  /** No worker from this number on has ever had a replica. */
+  readonly feedersEnd = 25;
+  readonly feeders = FEEDERS_BYTE / 4;
+  readonly replicas = REPLICAS_BYTE / 4;
+  readonly blockTable = TABLE_BYTE / 4;
+  readonly freeBlocks: number;
+  // Float64
+  /** Position behind the last byte. */
+  readonly head = FIRST_DOUBLE;
+  /** Where the kept history begins. */
+  readonly start = FIRST_DOUBLE + 1;
+  readonly floorBlock = FIRST_DOUBLE + 2;
+  readonly topBlock = FIRST_DOUBLE + 3;
+  /** Replicas that know the second id may continue up to this offset; -1: there is none. */
+  readonly secondOffset = FIRST_DOUBLE + 4;
+  /** The greatest offset whose acknowledgement a client waits for. */
+  readonly awaited = FIRST_DOUBLE + 5;
+  /** Position behind the last change; PING and GETACK may follow it. */
+  readonly changed = MASTER_DOUBLE;
+  /** Position behind the last GETACK. */
+  readonly asked = MASTER_DOUBLE + 1;
+  /** Bytes before the head that are kept for replicas that come back. */
+  readonly backlogBytes = MASTER_DOUBLE + 2;
+  /** The least cursor of all replicas; Infinity: there is none. */
+  readonly slowest = MASTER_DOUBLE + 3;
+  /** Monotonic ms until which a shutdown waits for replicas; 0: none waits. */
+  readonly shutdownMs = MASTER_DOUBLE + 4;
+  /** The least position that a slot migration still reads; Infinity: there is none. */
+  readonly exported = MASTER_DOUBLE + 5;
+  /** Both ids, in latin1. */
+  readonly ids: Buffer;
+
+  constructor({ control, blocks }: ReplicationMemory) {
+    this.i32 = wordsOf(control);
+    this.f64 = new Float64Array(control, 0, TABLE_BYTE / 8);
+    this.ids = Buffer.from(control, IDS_BYTE, ID_DIGITS * 2);
+    this.freeBlocks = this.blockTable + blocks;
+  }
+}

@@ -1,0 +1,498 @@
+/**
+ * The replication stream: one log of the changes in all shards, as commands of a client. Each operation appends its records before it
+ * releases its latches, so the order of the stream is that of the changes.
+ *
+ *      start                cursor of the slowest replica          head
+ *   ─────┬──────────────────────────┬───────────────────────────────┬──────
+ *        │ repl-backlog-size: for replicas that come back           │
+ *
+ * Invariant 1: an appender never waits for a reader. A reader that is too far behind finds that its bytes are gone (`read` returns -1).
+ * Invariant 2: the bytes of an operation are complete when the head passes them.
+ */
+
+import { ChainAppender, ChainReader, resetChain } from '../../../native-free-shm/block-chain.ts';
+import { lockWord, raiseWord, unlockWord } from '../../../native-free-shm/word-lock.ts';
+import { ApplyError } from './apply-error.ts';
+import { LinkState } from './link-state.ts';
+import { OwedBytes } from './owed-bytes.ts';
+import { REPLICA_STATE, type ReplicaPlace, ReplicaTable } from './replica-table.ts';
+import { FAILOVER, ID_DIGITS, type ReplicationMemory, StreamWords } from './replication-memory.ts';
+import { type KeptHistory, type StreamMark, StreamMarks } from './stream-marks.ts';
+import type { StreamPlace } from './stream-place.ts';
+
+/** Beyond this share of the memory, slow replicas lose their place. */
+const KEPT_SHARE = 0.5;
+const NO_DATABASE = -1;
+const PING = Buffer.from('*1\r\n$4\r\nping\r\n');
+const GETACK = Buffer.from('*3\r\n$8\r\nREPLCONF\r\n$6\r\nGETACK\r\n$1\r\n*\r\n');
+
+const selectFrames: Buffer[] = [];
+
+function selectFrame(db: number): Buffer {
+  selectFrames[db] ??= Buffer.from(`*2\r\n$6\r\nSELECT\r\n$${String(db).length}\r\n${db}\r\n`);
+  return selectFrames[db];
+}
+
+export class StreamLog extends ChainAppender {
+  readonly replicas: ReplicaTable;
+  readonly marks: StreamMarks;
+  private readonly words: StreamWords;
+  private readonly reader: ChainReader;
+  private readonly memory: ReplicationMemory;
+  private readonly ringWorker: (worker: number) => void;
+  private readonly exports = new Map<object, number>();
+  private hasAppended = false;
+  /** The chain that this thread's place belongs to. */
+  private era = 0;
+  /** The setting repl-lag-limit; 0: writes never wait. */
+  lagLimitBytes = 0;
+  readonly owed = new OwedBytes();
+  readonly link: LinkState;
+  readonly applyError: ApplyError;
+
+  constructor(memory: ReplicationMemory, ringWorker: (worker: number) => void) {
+    const words = new StreamWords(memory);
+    super(memory.segments, memory, words);
+    this.words = words;
+    this.memory = memory;
+    this.link = new LinkState(memory.link);
+    this.applyError = new ApplyError(memory.applyError);
+    this.reader = new ChainReader(memory.segments, memory, words);
+    this.replicas = new ReplicaTable(memory);
+    this.marks = new StreamMarks(memory.marks);
+    this.ringWorker = ringWorker;
+  }
+
+  /** The setting repl-backlog-size. It is shared, because every thread that appends frees blocks. */
+  get backlogBytes(): number {
+    return this.words.f64[this.words.backlogBytes];
+  }
+
+  set backlogBytes(bytes: number) {
+    this.words.f64[this.words.backlogBytes] = bytes;
+  }
+
+  /** The backlog, the change feed, the replicas and slot migrations need the bytes from this position on. */
+  private neededFrom(): number {
+    const { f64, head, slowest, exported } = this.words;
+    return Math.min(f64[head] - Math.max(this.backlogBytes, this.marks.feedBytes), f64[slowest], f64[exported]);
+  }
+
+  /** An operation that is larger than the memory overwrites its own beginning: it succeeds, and all replicas need a snapshot. */
+  protected override keptFrom(): number {
+    return Math.max(this.neededFrom(), this.end() - this.memory.blocks * this.memory.blockBytes * KEPT_SHARE);
+  }
+
+  // ---- appending
+
+  /** Takes the lock. `append…` follow, then `commit`. */
+  begin(): void {
+    const { i32, f64, lock, head, era } = this.words;
+    lockWord(i32, lock);
+    this.marks.note(f64[head], this.database);
+    if (this.end() === f64[head] && this.era === i32[era]) return;
+    this.era = i32[era];
+    this.moveTo(f64[head]);
+  }
+
+  /** Takes the lock itself. */
+  override touchPages(start: number, end: number): void {
+    const { i32, lock } = this.words;
+    lockWord(i32, lock);
+    if (this.isOpen) super.touchPages(start, end);
+    unlockWord(i32, lock);
+  }
+
+  /** Writes SELECT if the last record was in another database. */
+  select(db: number): void {
+    const { i32, db: word } = this.words;
+    if (i32[word] === db) return;
+    i32[word] = db;
+    const frame = selectFrame(db);
+    this.append(frame, 0, frame.length);
+  }
+
+  put(buf: Buffer, start: number, end: number): void {
+    this.append(buf, start, end);
+  }
+
+  commit(): void {
+    const { i32, f64, lock, head, changed } = this.words;
+    f64[head] = f64[changed] = this.end();
+    unlockWord(i32, lock);
+    this.hasAppended = true;
+  }
+
+  /** This server is a master and records its changes. Without a latch, the answer holds only between `begin` and `commit`. */
+  get isRecording(): boolean {
+    return this.isOpen && !this.follows;
+  }
+
+  /** Appends a command that changes nothing. Returns the position before it. */
+  private appendSignal(frame: Buffer): number {
+    const { i32, f64, lock, head, asked } = this.words;
+    this.begin();
+    const position = f64[head];
+    if (this.isRecording) {
+      this.append(frame, 0, frame.length);
+      f64[head] = this.end();
+      if (frame === GETACK) f64[asked] = f64[head];
+      this.hasAppended = true;
+    }
+    unlockWord(i32, lock);
+    this.ringFeeders();
+    return position;
+  }
+
+  /** During a failover and a shutdown the head must stand still, so that a replica can have all of the stream. */
+  get isEnding(): boolean {
+    return this.failover !== FAILOVER.none || this.shutdownMs !== 0;
+  }
+
+  /** Replicas take a silent master for dead. */
+  ping(): void {
+    if (!this.isEnding && this.replicas.all().length > 0) this.appendSignal(PING);
+  }
+
+  /** repl-lag-limit: a replica is so far behind that writes wait. Reads without the lock; a stale answer is corrected by the next one. */
+  get holdsWrites(): boolean {
+    if (this.lagLimitBytes === 0) return false;
+    const { f64, head, slowest } = this.words;
+    return f64[head] - f64[slowest] > this.lagLimitBytes && !this.follows;
+  }
+
+  /** Monotonic ms until which a shutdown waits for replicas; 0: none waits. */
+  get shutdownMs(): number {
+    return this.words.f64[this.words.shutdownMs];
+  }
+
+  set shutdownMs(ms: number) {
+    this.words.f64[this.words.shutdownMs] = ms;
+  }
+
+  /** At the end of a batch, without latches: wakes the workers whose replicas wait for what was appended. */
+  ringFeeders(): void {
+    if (!this.hasAppended) return;
+    this.hasAppended = false;
+    const { i32, feeders, feedersEnd } = this.words;
+    const end = Atomics.load(i32, feedersEnd);
+    for (let worker = 0; worker < end; worker++) if (Atomics.load(i32, feeders + worker) !== 0) this.ringWorker(worker);
+  }
+
+  // ---- a replica
+
+  /** This server is a replica: its stream is that of its master, byte by byte. */
+  get follows(): boolean {
+    return this.words.i32[this.words.follows] !== 0;
+  }
+
+  /** This server is a replica that cannot apply its master's data (rule "a replica that differs says so"). */
+  get isStopped(): boolean {
+    return this.follows && this.applyError.exists;
+  }
+
+  /** Appends `owed`, if there is something and it has been applied. */
+  putOwed(): void {
+    const { buf, start, end, client } = this.owed;
+    if (buf === null) return;
+    this.owed.clear();
+    if (!client.hasFailed) this.passOn(buf, start, end, client.db);
+  }
+
+  /** Appends whole commands of the master. `db`: its database behind them. */
+  passOn(buf: Buffer, start: number, end: number, db: number): void {
+    this.begin();
+    // a command without latches, such as PING, may meet a promotion
+    if (this.follows) {
+      this.append(buf, start, end);
+      this.words.i32[this.words.db] = db;
+    }
+    this.commit();
+  }
+
+  /** Database of the last command. */
+  get database(): number {
+    return this.words.i32[this.words.db];
+  }
+
+  /** The end of the stream. Null: changes are not recorded, so the data has no place in a history. */
+  place(): StreamPlace | null {
+    const { f64, head } = this.words;
+    return this.locked(() => (this.isOpen ? { id: this.id, offset: f64[head], db: Math.max(this.database, 0) } : null));
+  }
+
+  /** Under all latches: this server becomes a replica. It keeps its history, with which the new master may continue. */
+  followMaster(): void {
+    this.words.i32[this.words.follows] = 1;
+  }
+
+  /** Under all latches: the data is that of a snapshot. */
+  adopt(place: StreamPlace): void {
+    this.changeHistory(() => {
+      const { i32, f64, ids, head, secondOffset, db } = this.words;
+      f64[head] = place.offset;
+      i32[db] = place.db;
+      ids.write(place.id + '0'.repeat(ID_DIGITS), 'latin1');
+      f64[secondOffset] = -1;
+      this.open();
+    });
+  }
+
+  /** The master continues the history under this id. */
+  continueAs(id: string): void {
+    this.changeHistory(() => {
+      if (this.follows && id !== this.id) this.rename(id);
+    });
+  }
+
+  /** Under all latches: this server is a master from now on. */
+  promote(id: string): void {
+    this.link.reset();
+    this.changeHistory(() => {
+      this.rename(id);
+      this.words.i32[this.words.db] = NO_DATABASE;
+      this.words.i32[this.words.follows] = 0;
+    });
+  }
+
+  /** Replicas that know only the old id can continue up to here. */
+  private rename(id: string): void {
+    const { f64, ids, head, secondOffset } = this.words;
+    // without a record of the changes, the old id says nothing about the data
+    ids.write(id + (this.isOpen ? this.id : '0'.repeat(ID_DIGITS)), 'latin1');
+    f64[secondOffset] = this.isOpen ? f64[head] : -1;
+  }
+
+  /** The workers then disconnect the replicas of the old history. */
+  private changeHistory(change: () => void): void {
+    this.locked(change);
+    this.ringWorkers();
+  }
+
+  /** A FAILOVER. */
+  get failover(): number {
+    return Atomics.load(this.words.i32, this.words.failover);
+  }
+
+  set failover(state: number) {
+    Atomics.store(this.words.i32, this.words.failover, state);
+  }
+
+  // ---- reading
+
+  private locked<T>(read: () => T): T {
+    const { i32, lock } = this.words;
+    lockWord(i32, lock);
+    try {
+      return read();
+    } finally {
+      unlockWord(i32, lock);
+    }
+  }
+
+  /** Position behind the last byte. */
+  headNow(): number {
+    return this.locked(() => this.words.f64[this.words.head]);
+  }
+
+  /** First position that can still be read. */
+  private firstKept(): number {
+    const { f64, start, floorBlock } = this.words;
+    return Math.max(f64[start], f64[floorBlock] * this.memory.blockBytes, this.neededFrom());
+  }
+
+  /** Copies bytes of [position, end) into `to`, as far as they fit. Returns how many, or -1: they are gone. */
+  read(position: number, to: Buffer, end = this.headNow()): number {
+    const bytes = Math.min(end - position, to.length);
+    this.reader.copyOut(position, position + bytes, to, 0);
+    // a block may have been used again meanwhile
+    return this.locked(() => this.firstKept()) > position ? -1 : bytes;
+  }
+
+  /** The worker feeds one replica more, or one less. */
+  countFeeder(worker: number, by: 1 | -1): void {
+    raiseWord(this.words.i32, this.words.feedersEnd, worker + 1);
+    Atomics.add(this.words.i32, this.words.feeders + worker, by);
+  }
+
+  /** Only on the acceptor: a slot migration needs the stream from `position` on. Null: it needs it no more. */
+  keepFor(reader: object, position: number | null): void {
+    if (position === null) this.exports.delete(reader);
+    else this.exports.set(reader, position);
+    this.locked(() => (this.words.f64[this.words.exported] = Math.min(...this.exports.values())));
+  }
+
+  // ---- the change feed
+
+  history(): KeptHistory {
+    const { f64, head, secondOffset } = this.words;
+    return this.locked(() => {
+      const oldest = this.marks.from(this.firstKept())?.offset ?? f64[head];
+      return { id: this.id, secondId: this.secondId, secondOffset: f64[secondOffset], oldest, head: f64[head] };
+    });
+  }
+
+  markUpTo(offset: number): StreamMark | null {
+    return this.locked(() => this.marks.upTo(offset));
+  }
+
+  // ---- replicas
+
+  /** See ReplicaTable.claim. */
+  addReplica(client: number, ip: string, port: number, nowMs: number): number {
+    return this.locked(() => this.replicas.claim(client, ip, port, nowMs));
+  }
+
+  removeReplica(place: number): void {
+    this.moveCursors(() => this.replicas.release(place));
+  }
+
+  /** The replica has got everything before `position`. */
+  advance(place: number, position: number): void {
+    this.moveCursors(() => this.replicas.setCursor(place, position));
+  }
+
+  private moveCursors(move: () => void): void {
+    const freesWrites = this.locked(() => {
+      const heldWrites = this.holdsWrites;
+      move();
+      return heldWrites && !this.holdsWrites;
+    });
+    if (freesWrites) this.ringWorkers();
+  }
+
+  private ringWorkers(): void {
+    for (let worker = 0; worker < this.memory.workers; worker++) this.ringWorker(worker);
+  }
+
+  /** Position behind the last change. */
+  changedNow(): number {
+    return this.locked(() => this.words.f64[this.words.changed]);
+  }
+
+  /** A client waits until replicas have acknowledged `offset`: asks them, unless a GETACK stands behind it already. */
+  askFor(offset: number): void {
+    const { f64, awaited, asked } = this.words;
+    const isAsked = this.locked(() => {
+      f64[awaited] = Math.max(f64[awaited], offset);
+      return f64[asked] > offset;
+    });
+    if (!isAsked && !this.isEnding) this.appendSignal(GETACK);
+  }
+
+  /** Asks replicas for their offsets, unless the stream ends with that question. Returns the answer of a replica that has all of the stream. */
+  askForAll(): number {
+    const { f64, head, asked } = this.words;
+    const end = this.locked(() => (f64[asked] === f64[head] ? f64[head] : 0));
+    return end > 0 ? end - GETACK.length : this.appendSignal(GETACK);
+  }
+
+  /** A replica has `offset`; `synced` -1: it did not tell what is on its disk. Wakes clients that wait for it. */
+  acknowledge(place: number, offset: number, synced: number, nowMs: number): void {
+    const { f64, awaited } = this.words;
+    if (this.locked(() => this.replicas.acknowledge(place, offset, synced, nowMs) <= f64[awaited])) this.ringWorkers();
+  }
+
+  /** A replica shares a snapshot that was cut at `position`. False: the stream behind it is gone. */
+  join(replica: ReplicaPlace, position: number): boolean {
+    return this.locked(() => {
+      if (position < this.firstKept() || !this.replicas.isConnected(replica)) return false;
+      this.replicas.setCursor(replica.place, position);
+      return true;
+    });
+  }
+
+  // ---- history
+
+  get id(): string {
+    return this.words.ids.toString('latin1', 0, ID_DIGITS);
+  }
+
+  /** Changes when the stream gets another id or begins anew. Replicas must then connect again, to learn of it. */
+  get historyName(): string {
+    return `${this.id}/${this.words.i32[this.words.era]}`;
+  }
+
+  /** DEBUG CHANGE-REPL-ID: no replica can continue. */
+  forgetIds(id: string): void {
+    this.locked(() => {
+      this.words.ids.write(id + '0'.repeat(ID_DIGITS), 'latin1');
+      this.words.f64[this.words.secondOffset] = -1;
+    });
+  }
+
+  get secondId(): string {
+    return this.words.ids.toString('latin1', ID_DIGITS, ID_DIGITS * 2);
+  }
+
+  figures(): { head: number; first: number; secondOffset: number } {
+    const { f64, head, secondOffset } = this.words;
+    return this.locked(() => ({ head: f64[head], first: this.firstKept(), secondOffset: f64[secondOffset] }));
+  }
+
+  /** Bytes that are kept: as the backlog, and beyond it for slow replicas. */
+  keptBytes(): { backlog: number; replicas: number } {
+    const { head, first } = this.figures();
+    const all = this.isOpen ? head - first : 0;
+    const backlog = Math.min(all, Math.max(this.backlogBytes, this.marks.feedBytes));
+    return { backlog, replicas: all - backlog };
+  }
+
+  /**
+   * A replica that has the history `id` up to `position` wants to go on from there. True: it can, and `place` keeps what it needs from now
+   * on.
+   */
+  resume(place: number, id: string, position: number): boolean {
+    return this.locked(() => {
+      const { f64, head, secondOffset } = this.words;
+      if (!this.isOpen) return false;
+      const isKnown = id === this.id || (id === this.secondId && position <= f64[secondOffset]);
+      if (!isKnown || position < this.firstKept() || position > f64[head]) return false;
+      this.replicas.setCursor(place, position);
+      this.replicas.setState(place, REPLICA_STATE.online);
+      return true;
+    });
+  }
+
+  /** Changes are recorded. */
+  get isOpen(): boolean {
+    return this.words.i32[this.words.isOpen] !== 0;
+  }
+
+  /** Under all latches: the first replica has come, and the kept history begins. */
+  private open(): void {
+    const { i32, f64, head, start, isOpen, era } = this.words;
+    i32[era]++;
+    this.marks.clear();
+    resetChain(this.words, this.memory, f64[head]);
+    f64[start] = f64[this.words.changed] = f64[head];
+    f64[this.words.asked] = f64[this.words.awaited] = 0;
+    this.moveTo(f64[head]);
+    i32[isOpen] = 1;
+  }
+
+  /**
+   * Under all latches: changes are no longer recorded. So the history ends, and the next one gets the id `next`. False: a replica has come.
+   */
+  close(next: string): boolean {
+    return this.locked(() => {
+      if (this.replicas.all().length > 0 || this.marks.feedBytes > 0 || this.exports.size > 0) return false;
+      const { i32, f64, ids, secondOffset, isOpen } = this.words;
+      i32[isOpen] = 0;
+      ids.write(next + '0'.repeat(ID_DIGITS), 'latin1');
+      f64[secondOffset] = -1;
+      return true;
+    });
+  }
+
+  /** Under all latches, at the cut of a snapshot: these replicas continue here. Returns the position. */
+  cut(replicas: readonly ReplicaPlace[]): number {
+    return this.locked(() => {
+      const { i32, f64, db, head } = this.words;
+      if (!this.isOpen) this.open();
+      if (!this.follows) i32[db] = NO_DATABASE;
+      for (const one of replicas) if (this.replicas.isConnected(one)) this.replicas.setCursor(one.place, f64[head]);
+      return f64[head];
+    });
+  }
+}

@@ -1,0 +1,37 @@
+/** One file of a folder cannot be restored alone. */
+export const ADVICE_FOR_FOLDERS = 'Take the whole folder from a backup: its files belong together.';
+
+/** A file must not be loaded. `offset`: the first byte that cannot be read. */
+export class DamageError extends Error {
+  readonly path: string;
+  readonly offset: number;
+  readonly problem: string;
+  /** What the operator can do: a sentence. */
+  readonly advice: string;
+  constructor(path: string, offset: number, problem: string, advice = ADVICE_FOR_FOLDERS, verdict = 'is damaged') {
+    super(`${path} ${verdict} at byte ${offset}: ${problem}. ${advice}`);
+    this.path = path;
+    this.offset = offset;
+    this.problem = problem;
+    this.advice = advice;
+  }
+}
+
+/** The file may be sound, but this version does not know its contents. */
+export class UnknownDataError extends DamageError {
+  constructor(path: string, offset: number, problem: string, advice: string) {
+    super(path, offset, problem, advice, 'cannot be loaded');
+  }
+}
+
+/** The way past a record of a Raft log that no member can apply. */
+export const ADVICE_FOR_BAD_ROUNDS =
+  'Stop all members, and run skein check --replay --fix <dir> on the one with the longest log. It skips the record, keeps the old ' +
+  'files and makes that member a new group (docs/guide/raft.md, "When a round cannot be applied").';
+
+/** The file is intact, but the record that begins at `offset` fails when it runs. */
+export class BadRecordError extends DamageError {
+  constructor(path: string, offset: number, message: string, advice: string) {
+    super(path, offset, message, advice, 'has a record that cannot be applied');
+  }
+}

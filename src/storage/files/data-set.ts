@@ -1,0 +1,309 @@
+/**
+ * The folder of a data set (`<dir>/<appenddirname>`): a manifest with the number of shards (rule "shards belong to the data set"), and a
+ * folder for each shard, which a stock redis-server can load.
+ *
+ *   skein.manifest                        format, number of shards, id                            replaced as a whole
+ *   shard-0/appendonly.aof.manifest       names the files in order (aof-manifest.ts)              replaced as a whole
+ *   shard-0/appendonly.aof.1.base.aof     state at some position; optional                        never changed
+ *   shard-0/appendonly.aof.1.incr.aof     every record since                                      appended, cut by recovery
+ *   skein.taken-over                      if there are files of a Redis server: which (redis-files.ts)
+ *
+ * Invariant 1: a manifest names a file only after the file's content and name are on stable storage.
+ * Invariant 2: a data set appears as a whole. It is made under a working name and synced. Then it is renamed or, if the folder has other
+ *              files, moved into it piece by piece, skein.manifest last. A start completes an interrupted move. Remains of an interrupted
+ *              creation are removed by the next one.
+ */
+import { crc32 } from 'node:zlib';
+import { type Files, readWhole, removeQuietly, replaceFile } from '../../env/files.ts';
+import { randomHex } from '../../env/random.ts';
+import { FORMAT_VERSION } from './aof-lines.ts';
+import {
+  formatManifest,
+  isJournalFile,
+  type ManifestFile,
+  manifestFileName,
+  readManifest,
+  type ShardManifest,
+} from './aof-manifest.ts';
+import { DamageError } from './damage.ts';
+import { BaseWriter, baseRoom, createIncrement } from './journal-file.ts';
+import { describeRedisFiles, TAKEN_OVER } from './redis-files.ts';
+import type { ShardFile } from './scan.ts';
+
+/** Where a data set is. */
+export interface Place {
+  files: Files;
+  /** The existing parent folder (`dir`). */
+  parent: string;
+  folder: string;
+  /** `appendfilename`: prefix of the file names. */
+  prefix: string;
+}
+
+/** How keys are divided among the journals. */
+export interface Sharding {
+  shards: number;
+  /** See createSlotMap. */
+  isStriped?: boolean;
+}
+
+export interface DataSet extends Sharding {
+  /** 32 random hexadecimal digits. */
+  id: string;
+}
+
+/** The folder cannot be used. The text says why. */
+export class DataSetError extends Error {}
+
+export const TOP_MANIFEST = 'skein.manifest';
+/** The format of a manifest with a striped map. Versions that know only ranges refuse it. */
+const STRIPED_FORMAT = 2;
+/** Folder names of replaced data sets: one to keep, and one to remove. */
+const ASIDE = 'skein-old-';
+const GOING = 'skein-gone-';
+
+export function shardFolder(place: Place, shard: number): string {
+  return `${place.folder}/${shardFolderName(shard)}`;
+}
+
+export function shardFolderName(shard: number): string {
+  return `shard-${shard}`;
+}
+
+export function formatTopManifest({ shards, isStriped, id }: DataSet): Buffer {
+  const text = `skein-data ${isStriped ? STRIPED_FORMAT : FORMAT_VERSION}\nshards ${shards}\nid ${id}\n`;
+  return Buffer.from(`${text}crc32 ${crc32(text).toString(16).padStart(8, '0')}\n`, 'latin1');
+}
+
+export function parseTopManifest(path: string, content: Buffer): DataSet {
+  const match = /^(skein-data (\d{1,9})\nshards (\d{1,4})\nid ([0-9a-f]{32})\n)crc32 ([0-9a-f]{8})\n$/.exec(
+    content.toString('latin1'),
+  );
+  if (match === null) throw new DamageError(path, 0, 'it is not a manifest of a data set');
+  if (crc32(match[1]).toString(16).padStart(8, '0') !== match[5])
+    throw new DamageError(path, 0, 'its checksum is wrong');
+  if (Number(match[2]) === STRIPED_FORMAT) return { shards: Number(match[3]), isStriped: true, id: match[4] };
+  if (Number(match[2]) !== FORMAT_VERSION)
+    throw new DataSetError(`${path}: format ${match[2]} is not known to this version`);
+  return { shards: Number(match[3]), id: match[4] };
+}
+
+/** Returns null if there is no complete data set. Throws DamageError and DataSetError. */
+export function readDataSet(place: Place): DataSet | null {
+  const path = `${place.folder}/${TOP_MANIFEST}`;
+  adoptFinished(place);
+  return place.files.exists(path) ? parseTopManifest(path, readWhole(place.files, path)) : null;
+}
+
+/** Writes the state of a shard as records: calls `writer.journal.command…`, then `writer.next()`, for each. */
+export type StateSource = (shard: number, writer: BaseWriter) => void;
+
+/** Creates an empty data set. Throws DataSetError if there are folders of another. */
+export function createDataSet(place: Place, shards: number, isStriped = false): DataSet {
+  refuseShards(place);
+  return replaceDataSet(place, { shards, isStriped }, null);
+}
+
+/**
+ * Creates a data set, empty or with the state from `source` as its bases, and replaces an existing one. A crash leaves the old one or the
+ * new one. Other files in the folder stay. `starts`: position of the first record by shard, if journals were open before; else 0.
+ */
+export function replaceDataSet(
+  place: Place,
+  sharding: Sharding,
+  source: StateSource | null,
+  starts: readonly number[] = [],
+): DataSet {
+  const { shards } = sharding;
+  try {
+    beginMaking(place, shards);
+    const bases = source === null ? [] : writeBases(place, shards, source);
+    return finishReplacing(place, sharding, bases, starts);
+  } catch (error) {
+    dropUnfinished(place);
+    throw error;
+  }
+}
+
+/** Like finishMaking, and removes the previous data set. */
+export function finishReplacing(
+  place: Place,
+  sharding: Sharding,
+  bases: readonly ManifestFile[],
+  starts: readonly number[],
+): DataSet {
+  const { dataSet } = finishMaking(place, sharding, bases, starts, GOING);
+  sweepReplaced(place);
+  return dataSet;
+}
+
+/** Was a complete data set not moved to its place yet? Only the next start may complete the move. */
+export function isHalfPlaced({ files, folder }: Place): boolean {
+  return files.exists(`${folder}.making/${TOP_MANIFEST}`) && !files.exists(`${folder}/${TOP_MANIFEST}`);
+}
+
+/** Removes remains of replaced data sets. Called only when a complete one is in place. */
+export function sweepReplaced({ files, folder }: Place): void {
+  for (const name of files.list(folder)) if (name.startsWith(GOING)) removeFolderQuietly(files, `${folder}/${name}`);
+}
+
+/** Removes an incomplete data set, because a full disk may need the space. */
+export function dropUnfinished({ files, folder }: Place): void {
+  // a complete one may have been moved in part: the next start goes on with it
+  if (!files.exists(`${folder}.making/${TOP_MANIFEST}`)) removeFolderQuietly(files, `${folder}.making`);
+}
+
+/** Removes a data set, and a complete one that was not moved to its place. */
+export function removeDataSet({ files, folder }: Place): void {
+  for (const path of [folder, `${folder}.making`]) removeFolderQuietly(files, path);
+}
+
+/** Removes a folder that is not used. If that fails, it does no harm. */
+export function removeFolderQuietly(files: Files, path: string): void {
+  try {
+    files.removeFolder(path);
+  } catch {
+    // harmless
+  }
+}
+
+/** Creates the empty folders of a data set under its working name. Returns the folder of each shard. */
+export function beginMaking({ files, folder }: Place, shards: number): string[] {
+  const making = `${folder}.making`;
+  files.removeFolder(making);
+  files.makeFolder(making);
+  return Array.from({ length: shards }, (_, shard) => {
+    const path = `${making}/${shardFolderName(shard)}`;
+    files.makeFolder(path);
+    return path;
+  });
+}
+
+/**
+ * Completes the data set of `beginMaking` and moves it to its place. `bases`: by shard, in its folders and on stable storage. Returns
+ * where the previous data set is now (`aside`).
+ */
+export function finishMaking(
+  place: Place,
+  { shards, isStriped }: Sharding,
+  bases: readonly ManifestFile[],
+  starts: readonly number[] = [],
+  asideName = ASIDE,
+): { dataSet: DataSet; aside: string | null } {
+  const { files, folder, prefix } = place;
+  const making = `${folder}.making`;
+  for (let shard = 0; shard < shards; shard++) {
+    const shardPath = `${making}/${shardFolderName(shard)}`;
+    const order = { files, folder: shardPath, prefix, sequence: 1, shard, shards, start: starts[shard] ?? 0 };
+    const increment = createIncrement(order);
+    files.close(increment.fd);
+    const manifest = formatManifest({ base: bases[shard] ?? null, increments: [increment.file] });
+    replaceFile(files, shardPath, manifestFileName(prefix), manifest);
+  }
+  const known = describeRedisFiles(place);
+  if (known.length > 0) replaceFile(files, making, TAKEN_OVER, known);
+  const dataSet = { shards, ...(isStriped && { isStriped }), id: randomHex(16) };
+  replaceFile(files, making, TOP_MANIFEST, formatTopManifest(dataSet));
+  return { dataSet, aside: takePlace(place, asideName) };
+}
+
+function writeBases({ files, folder, prefix }: Place, shards: number, source: StateSource): ManifestFile[] {
+  const room = baseRoom();
+  return Array.from({ length: shards }, (_, shard) => {
+    const shardPath = `${folder}.making/${shardFolderName(shard)}`;
+    const writer = new BaseWriter({ files, folder: shardPath, prefix, sequence: 1, shard, shards, start: 0 }, room);
+    try {
+      source(shard, writer);
+      return writer.finish();
+    } catch (error) {
+      writer.abandon();
+      throw error;
+    }
+  });
+}
+
+/**
+ * Moves a complete data set from its working name to its place. Moves an existing one into a folder of its own and returns that. After a
+ * crash at any step `adoptFinished` starts again and finds what is left to move.
+ */
+function takePlace(place: Place, asideName = ASIDE): string | null {
+  const { files, folder, parent } = place;
+  const making = `${folder}.making`;
+  if (!files.exists(folder) || files.list(folder).length === 0) {
+    files.rename(making, folder);
+    files.syncFolder(parent);
+    return null;
+  }
+  const { shards } = parseTopManifest(making, readWhole(files, `${making}/${TOP_MANIFEST}`));
+  const incoming = new Set(files.list(making));
+  const aside = `${folder}/${asideName}${randomHex(4)}`;
+  const present = files.list(folder);
+  const old = present.filter((name) => {
+    if (name === TOP_MANIFEST) return true;
+    if (name === TAKEN_OVER) return incoming.has(name) || present.includes(TOP_MANIFEST);
+    // a shard folder is old if the new data set still has one of that name to move, or has fewer shards; else it was moved here
+    const index = /^shard-(\d+)$/.exec(name)?.[1];
+    return index !== undefined && (incoming.has(name) || Number(index) >= shards);
+  });
+  if (old.includes(TOP_MANIFEST)) old.unshift(...old.splice(old.indexOf(TOP_MANIFEST), 1));
+  if (old.length > 0) files.makeFolder(aside);
+  for (const name of old) files.rename(`${folder}/${name}`, `${aside}/${name}`);
+  files.syncFolder(folder);
+  const names = [...incoming].filter((name) => name !== TOP_MANIFEST && !name.startsWith('temp-'));
+  for (const name of names) files.rename(`${making}/${name}`, `${folder}/${name}`);
+  files.syncFolder(folder);
+  files.rename(`${making}/${TOP_MANIFEST}`, `${folder}/${TOP_MANIFEST}`);
+  files.syncFolder(folder);
+  files.removeFolder(making);
+  files.syncFolder(parent);
+  return old.length > 0 ? aside : null;
+}
+
+/** Completes the move of a complete data set that a crash interrupted. */
+function adoptFinished(place: Place): void {
+  const { files, folder } = place;
+  if (!isHalfPlaced(place)) return;
+  // if the old one was being moved away for removal, all of it goes there
+  takePlace(place, files.list(folder).some((name) => name.startsWith(GOING)) ? GOING : ASIDE);
+}
+
+/** Throws if there are shard folders without skein.manifest: it was removed, or they belong to something else. */
+function refuseShards({ files, folder }: Place): void {
+  const found = files.list(folder).find((name) => /^shard-\d+$/.test(name));
+  if (found !== undefined)
+    throw new DataSetError(`${folder}/${found} exists, but ${folder}/${TOP_MANIFEST} is missing; nothing was changed`);
+}
+
+/**
+ * Removes what rewrites left in a shard's folder: temporary files, and journal files that its manifest does not name. First syncs the
+ * folder, so that a power loss cannot bring an older manifest back.
+ */
+export function sweepShard(place: Place, shard: number): void {
+  const { files, prefix } = place;
+  const folder = shardFolder(place, shard);
+  const { base, increments } = readShardManifest(place, shard);
+  const named = new Set([base, ...increments].map((file) => file?.name));
+  const isLeft = (name: string): boolean =>
+    !named.has(name) && (isJournalFile(prefix, name) || name.startsWith('temp-'));
+  const left = files.list(folder).filter(isLeft);
+  if (left.length === 0) return;
+  files.syncFolder(folder);
+  for (const name of left) removeQuietly(files, `${folder}/${name}`);
+}
+
+/** Throws DamageError and system errors. */
+export function readShardManifest(place: Place, shard: number): ShardManifest {
+  const path = `${shardFolder(place, shard)}/${manifestFileName(place.prefix)}`;
+  if (!place.files.exists(path)) throw new DamageError(path, 0, 'it is missing');
+  return readManifest(place.files, path);
+}
+
+/** The files of a shard in loading order. */
+export function shardFiles(place: Place, shard: number, manifest: ShardManifest): ShardFile[] {
+  const folder = shardFolder(place, shard);
+  const files = manifest.increments.map(({ name }) => ({ path: `${folder}/${name}`, isBase: false }));
+  if (manifest.base !== null) files.unshift({ path: `${folder}/${manifest.base.name}`, isBase: true });
+  for (const { path } of files)
+    if (!place.files.exists(path)) throw new DamageError(path, 0, 'the manifest names it, but it is missing');
+  return files;
+}

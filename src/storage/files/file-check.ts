@@ -1,0 +1,189 @@
+/**
+ * Checks files of a data set for `skein check`: journals and bases of Skein, append-only files and manifests of Redis, RDB files. Only
+ * reads.
+ */
+import { basename, dirname } from 'node:path';
+import { type Files, OPEN, readFully, readWhole } from '../../env/files.ts';
+import { MAX_FILE_LINE_BYTES, parseFileLine } from './aof-lines.ts';
+import { parseManifest } from './aof-manifest.ts';
+import { ADVICE_FOR_FOLDERS, DamageError } from './damage.ts';
+import { parseTopManifest, shardFolderName, TOP_MANIFEST } from './data-set.ts';
+import { isRdbFile } from './rdb-file-reader.ts';
+import { surveyRdb, type ValueValidator } from './rdb-survey.ts';
+import { type RecordValidator, sizeOf, surveyRecords } from './record-survey.ts';
+import { scanShard } from './scan.ts';
+
+const USUAL_DATABASES = 16;
+
+export interface CheckedFile {
+  path: string;
+  /** Kind and contents of the file, for people. */
+  lines: string[];
+  /** '' if the file is valid. */
+  problem: string;
+  /** What can be done: a sentence, or ''. */
+  advice: string;
+  /** Cut to this size the file would be valid; -1: it cannot be cut. */
+  cutTo: number;
+}
+
+/** Check records and values like a start does. */
+export interface RecordValidators {
+  record: RecordValidator;
+  value: ValueValidator;
+}
+
+/** Checks a file and, if it is a manifest, the files that it names. Throws system errors. */
+export function checkFile(files: Files, path: string, validators: RecordValidators): CheckedFile[] {
+  if (basename(path) === TOP_MANIFEST) return checkDataSet(files, path, validators);
+  if (path.endsWith('.manifest')) return checkManifest(files, path, validators);
+  return [checkOne(files, path, true, validators)];
+}
+
+function whole(path: string, lines: string[]): CheckedFile {
+  return { path, lines, problem: '', advice: '', cutTo: -1 };
+}
+
+function incomplete(path: string, lines: string[], problem: string): CheckedFile {
+  return { path, lines, problem, advice: ADVICE_FOR_FOLDERS, cutTo: -1 };
+}
+
+function torn(path: string, lines: string[], offset: number, bytes: number, mayBeCut: boolean): CheckedFile {
+  const problem = `byte ${offset}: ${bytes} bytes are a torn write`;
+  const advice = mayBeCut
+    ? ''
+    : `Only the last file may be torn. To go on without these bytes: skein check --fix ${path}`;
+  return { path, lines, problem, advice, cutTo: mayBeCut ? offset : -1 };
+}
+
+/** Turns a DamageError into a result. */
+function outcome(path: string, lines: string[], check: () => CheckedFile): CheckedFile {
+  try {
+    return check();
+  } catch (error) {
+    if (!(error instanceof DamageError)) throw error;
+    return { path, lines, problem: `byte ${error.offset}: ${error.problem}`, advice: error.advice, cutTo: -1 };
+  }
+}
+
+function checkDataSet(files: Files, path: string, validators: RecordValidators): CheckedFile[] {
+  const lines = ['the manifest of a data set of Skein'];
+  let shards = 0;
+  const top = outcome(path, lines, () => {
+    shards = parseTopManifest(path, readWhole(files, path)).shards;
+    return whole(path, [...lines, `shards: ${shards}`]);
+  });
+  const checked = [top];
+  for (let shard = 0; shard < shards; shard++) {
+    const folder = `${dirname(path)}/${shardFolderName(shard)}`;
+    const manifest = files.list(folder).find((name) => name.endsWith('.manifest') && !name.startsWith('temp-'));
+    if (manifest !== undefined) checked.push(...checkManifest(files, `${folder}/${manifest}`, validators));
+    else checked.push(incomplete(folder, ['the folder of a shard'], 'it has no manifest'));
+  }
+  return checked;
+}
+
+function checkManifest(files: Files, path: string, validators: RecordValidators): CheckedFile[] {
+  const lines = ['a manifest of append-only files'];
+  let names: string[] = [];
+  try {
+    const { base, increments } = parseManifest(readWhole(files, path), true);
+    names = [...(base === null ? [] : [base.name]), ...increments.map(({ name }) => name)];
+  } catch (error) {
+    return [incomplete(path, lines, error instanceof Error ? error.message : String(error))];
+  }
+  const paths = names.map((name) => `${dirname(path)}/${name}`);
+  const missing = paths.find((file) => !files.exists(file));
+  if (missing !== undefined) return [incomplete(path, lines, `it names ${missing}, which is missing`)];
+  const chain = ownChain(files, paths);
+  if (chain === null)
+    return [whole(path, lines), ...paths.map((file, i) => checkOne(files, file, i === paths.length - 1, validators))];
+  return [whole(path, lines), ...checkChain(files, paths, chain)];
+}
+
+/** The shard that these files belong to; null if they are not journals of Skein. */
+function ownChain(files: Files, paths: readonly string[]): { shard: number; shards: number } | null {
+  for (const path of paths) {
+    const line = fileLine(files, path);
+    if (line !== null) return line;
+  }
+  return null;
+}
+
+function fileLine(files: Files, path: string): { shard: number; shards: number } | null {
+  const fd = files.open(path, OPEN.read);
+  try {
+    const head = Buffer.alloc(MAX_FILE_LINE_BYTES);
+    const parsed = parseFileLine(head.subarray(0, readFully(files, fd, head, head.length, 0)));
+    return 'line' in parsed ? parsed.line : null;
+  } finally {
+    files.close(fd);
+  }
+}
+
+/** Checks the files of a shard of Skein like a start does. */
+function checkChain(
+  files: Files,
+  paths: readonly string[],
+  { shard, shards }: { shard: number; shards: number },
+): CheckedFile[] {
+  const isBase = (path: string): boolean => /\.base\.(rdb|aof)$/.test(path);
+  const last = paths[paths.length - 1];
+  const lines = [
+    `${paths.length} files of shard ${shard} of ${shards}: ${paths.map((path) => basename(path)).join(', ')}`,
+  ];
+  return [
+    outcome(last, lines, () => {
+      const chain = paths.map((path) => ({ path, isBase: isBase(path) }));
+      const { end, endOffset, tornBytes, safe } = scanShard(files, chain, shard, shards);
+      if (end >= 0) lines.push(`position ${end}, durable up to ${safe}, last good offset ${endOffset}`);
+      if (tornBytes === 0) return whole(last, lines);
+      return torn(last, lines, endOffset, tornBytes, true);
+    }),
+  ];
+}
+
+/** Checks a single file. `isLast`: its end may be torn. */
+function checkOne(files: Files, path: string, isLast: boolean, validators: RecordValidators): CheckedFile {
+  const own = fileLine(files, path);
+  if (own !== null) return checkChain(files, [path], own)[0];
+  const lines: string[] = [];
+  return outcome(path, lines, () => {
+    const from = isRdbFile(files, path) ? checkRdb(files, path, lines, validators.value) : 0;
+    if (from === sizeOf(files, path) && from > 0) return whole(path, lines);
+    const { records, databases, wholeTo, size, damage } = runToEnd(surveyRecords(files, path, from, validators.record));
+    lines.push(
+      from > 0 ? 'records after it' : 'an append-only file of Redis',
+      `records: ${records}, last good offset ${wholeTo}`,
+    );
+    noteDatabases(lines, databases);
+    if (damage !== null) throw damage;
+    return wholeTo === size ? whole(path, lines) : torn(path, lines, wholeTo, size - wholeTo, isLast);
+  });
+}
+
+/** Checks the RDB data at the beginning of a file. Returns where they end. */
+function checkRdb(files: Files, path: string, lines: string[], validator: ValueValidator): number {
+  lines.push('RDB data');
+  const { version, keys, deadlines, databases, databasesNeeded, libraries, endOffset } = runToEnd(
+    surveyRdb(files, path, validator),
+  );
+  lines.push(
+    `version ${version}, ${endOffset} bytes, checksum valid or absent`,
+    `keys: ${keys}, with a deadline: ${deadlines}, databases: ${databases}, function libraries: ${libraries}`,
+  );
+  noteDatabases(lines, databasesNeeded);
+  return endOffset;
+}
+
+/** Mentions the setting `databases` if its default is too low. */
+function noteDatabases(lines: string[], needed: number): void {
+  if (needed > USUAL_DATABASES) lines.push(`the setting databases must be at least ${needed}`);
+}
+
+function runToEnd<T>(steps: Generator<unknown, T, void>): T {
+  for (;;) {
+    const step = steps.next();
+    if (step.done) return step.value;
+  }
+}

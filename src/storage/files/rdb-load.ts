@@ -1,0 +1,353 @@
+/**
+ * Loads an RDB file into the shards of one thread, in steps. Each thread reads the whole file, takes the keys of its shards and skips the
+ * others. A step runs under the latches of these shards, and never waits for them: clients may use other databases meanwhile.
+ */
+import type { HalfSipHash } from '../../../native-free-shm/half-siphash.ts';
+import { acquireAllOrBusy, type Latch, releaseAll } from '../../../native-free-shm/latch.ts';
+import type { Files } from '../../env/files.ts';
+import { MAX_EXPIRY_MS, NO_DEADLINE, TYPE_STRING } from '../keyspace/entry.ts';
+import { setUsage } from '../keyspace/key-usage.ts';
+import type { Keyspace } from '../keyspace/keyspace.ts';
+import { RDB_OPCODE, RDB_TYPE } from '../keyspace/rdb-types.ts';
+import { RdbValueReader, READ } from '../keyspace/rdb-value-reader.ts';
+import { skipRdbValue } from '../keyspace/rdb-value-skip.ts';
+import { slotOf } from '../keyspace/slot.ts';
+import { DamagedRdbError } from '../types/rdb-reader.ts';
+import { RdbFileReader } from './rdb-file-reader.ts';
+import { NOT_YET, type RdbInput, type ShareSum, type SumShare } from './rdb-input.ts';
+import { RdbWalk } from './rdb-walk.ts';
+import { PUT, StringBatch } from './string-batch.ts';
+import { TablePlan } from './table-plan.ts';
+
+/** Budget of a step: a plain string costs 1, other entries 8. */
+const COST_PER_STEP = 512;
+const COST_OF_OTHERS = 8;
+/** A step also ends after this many bytes. */
+const BYTES_PER_STEP = 1 << 20;
+/** Limits of the first byte of a length that takes one byte, or two. */
+const ONE_BYTE_LENGTHS = 64;
+const TWO_BYTE_LENGTHS = 128;
+/** First byte of a string that is an integer of 1, 2 or 4 bytes. */
+const INT_8 = 0xc0;
+const INT_32 = 0xc2;
+/** Opcode and 8 bytes of a deadline, value type, two lengths. */
+const MAX_HEAD_BYTES = 14;
+const TWO_32 = 4294967296;
+const SPIN_MICROS = 20;
+/** How many keys without a value are logged by name. */
+const EMPTY_KEYS_NAMED = 20;
+/** Space for an entry, its string value, and growth of the table. */
+const ENTRY_ROOM_BYTES = 1 << 20;
+
+export interface RdbLoadParts {
+  files: Files;
+  /** Which blocks this thread sums up, if several load the file. `checkShares` must follow with the results of all. */
+  sumShare?: SumShare;
+  spaces: readonly Keyspace[];
+  /** The shard of each hash slot. */
+  shardOfSlot: Uint8Array;
+  latches: readonly Latch[];
+  hasher: HalfSipHash;
+  /** Does this thread load the shard? */
+  owns: (shard: number) => boolean;
+  /** Unix ms: keys with an earlier deadline are left out. 0: none are, because records that follow may prolong their lives. */
+  nowMs: number;
+  /** Database 0 of the file is loaded into this one. */
+  firstDb?: number;
+  /** Monotonic ms for the access clocks. */
+  clockMs: number;
+  /** Takes a function library, on the thread that owns shard 0: its code, one byte per character. */
+  library: (code: string) => void;
+  /** Called with the number of bytes and entries since the last call, including those of other threads' shards. */
+  progress: (bytes: number, entries: number) => void;
+}
+
+/** Memory is too small for the file. */
+export class NoRoomForFileError extends Error {
+  constructor(path: string, offset: number) {
+    super(
+      `${path}: the memory is full at byte ${offset}. A shard can take as much as the machine has, at most 64 GiB: use more shards.`,
+    );
+  }
+}
+
+export interface RdbLoaded {
+  /** Number of keys loaded, and of keys of these shards left out because their deadline had passed. */
+  keys: number;
+  expired: number;
+  /** Number of keys without a value, which bugs of old servers have written, and the names of the first ones. They are left out. */
+  empty: number;
+  emptyKeys: string[];
+  /** Number of function libraries. */
+  libraries: number;
+  streamDb: number;
+  /** Modules whose data beside the keys was left out. */
+  modules: string[];
+  /** Null if the reader had no share of the blocks, or the file has no checksum. */
+  shareSum: ShareSum | null;
+  /** End of the RDB data. Records of an append-only file may follow. */
+  endOffset: number;
+}
+
+/** A step yields it if the next one needs bytes that have not arrived. */
+export const WAITS = Symbol('waits');
+export type LoadSteps<Result> = Generator<unknown, Result, void>;
+
+/** Throws DamageError, NoRoomForFileError and system errors. */
+export function* rdbLoadSteps(path: string, parts: RdbLoadParts): LoadSteps<RdbLoaded> {
+  const reader = new RdbFileReader(parts.files, path, parts.sumShare);
+  try {
+    return yield* loadSteps(reader, parts);
+  } finally {
+    reader.close();
+  }
+}
+
+/** The same for any input. */
+export function* loadSteps(reader: RdbInput, parts: RdbLoadParts): LoadSteps<RdbLoaded> {
+  const latches = parts.latches.filter((_, shard) => parts.owns(shard));
+  try {
+    const load = new RdbLoad(reader, parts);
+    for (; ; yield) {
+      while (!reader.refill()) yield WAITS;
+      if (stepLatched(load, latches)) break;
+    }
+    const { keys, expired, empty, emptyKeys, libraries, streamDb } = load;
+    const { shareSum, offset: endOffset } = reader;
+    return { keys, expired, empty, emptyKeys, libraries, streamDb, modules: [...load.modules], shareSum, endOffset };
+  } catch (error) {
+    if (error instanceof DamagedRdbError) throw reader.located(error);
+    throw error;
+  }
+}
+
+/** Returns true at the end of the file. */
+function stepLatched(load: RdbLoad, latches: readonly Latch[]): boolean {
+  if (acquireAllOrBusy(latches, latches.length, SPIN_MICROS) !== -1) return false;
+  try {
+    return load.step();
+  } finally {
+    releaseAll(latches, latches.length);
+  }
+}
+
+class RdbLoad extends RdbWalk {
+  keys = 0;
+  expired = 0;
+  empty = 0;
+  readonly emptyKeys: string[] = [];
+  private readonly parts: RdbLoadParts;
+  private readonly values: RdbValueReader[];
+  private readonly shardOfSlot: Uint8Array;
+  /** By shard; null: another thread loads it. */
+  private readonly batches: (StringBatch | null)[];
+  /** The database that takes the keys, and the buffer of the strings in the batches. */
+  private batchDb = 0;
+  private batchBuf: Buffer;
+  /** A value is being read. Batches must not use the keyspace meanwhile. */
+  private holds = false;
+  private readonly plan: TablePlan;
+  private readonly clock: number;
+  /** Bytes reported to `progress`, and entries not reported yet. */
+  private reportedBytes = 0;
+  private entries = 0;
+  private key = Buffer.alloc(256);
+
+  constructor(reader: RdbInput, parts: RdbLoadParts) {
+    super(reader, parts.spaces[0].databases);
+    this.parts = parts;
+    this.values = parts.spaces.map((space) => new RdbValueReader(space));
+    this.shardOfSlot = parts.shardOfSlot;
+    const { spaces, hasher, owns } = parts;
+    this.batches = spaces.map((ks, shard) => (owns(shard) ? new StringBatch(ks, hasher) : null));
+    this.plan = new TablePlan(spaces, owns);
+    this.clock = spaces[0].usage.stampAt(Math.floor(parts.clockMs / 1000));
+    this.batchBuf = reader.buf;
+    this.batchDb = parts.firstDb ?? 0;
+    reader.beforeMove = () => this.holds || this.putAll();
+  }
+
+  /** Reads some entries. Returns true at the end of the file. */
+  step(): boolean {
+    if (this.plan.step()) return false;
+    let done = false;
+    const { reader } = this;
+    for (let left = COST_PER_STEP; left > 0 && !done; left -= COST_OF_OTHERS) {
+      if (reader.version !== 0) left -= this.strings(left);
+      const outcome = left > 0 && this.nextWhole();
+      if (outcome === null) break;
+      done = outcome;
+      if (reader.offset - this.reportedBytes > BYTES_PER_STEP) break;
+    }
+    if (done || reader.isArriving) this.putAll();
+    this.parts.progress(reader.offset - this.reportedBytes, this.entries);
+    this.reportedBytes = reader.offset;
+    this.entries = 0;
+    return done;
+  }
+
+  /** As `next`. Null: the entry has not arrived completely, and the reader stays before it. */
+  private nextWhole(): boolean | null {
+    const { reader } = this;
+    const { pos } = reader;
+    try {
+      if (reader.version !== 0) return this.next();
+      reader.readSignature();
+      return false;
+    } catch (error) {
+      if (error !== NOT_YET) throw error;
+      reader.pos = pos;
+      return null;
+    }
+  }
+
+  /**
+   * Reads up to `most` plain strings and integers, while they are complete in the reader's buffer. Returns their number. Does the same as
+   * `next` for each, but faster: no call is made for entries of other threads.
+   */
+  private strings(most: number): number {
+    if (this.deadline !== NO_DEADLINE || this.idleSeconds >= 0 || this.frequency >= 0) return 0;
+    const { reader, parts, batches, shardOfSlot, plan } = this;
+    const { buf, end } = reader;
+    if (this.batchBuf !== buf) this.putAll();
+    this.batchBuf = buf;
+    let { pos } = reader;
+    let count = 0;
+    for (; count < most && pos + MAX_HEAD_BYTES <= end; count++) {
+      let at = pos;
+      let deadline = NO_DEADLINE;
+      if (buf[at] === RDB_OPCODE.expireTimeMs) {
+        deadline = Math.min(buf.readInt32LE(at + 5) * TWO_32 + buf.readUInt32LE(at + 1), MAX_EXPIRY_MS);
+        at += 9;
+      }
+      if (buf[at++] !== RDB_TYPE.string) break;
+      let length = buf[at++];
+      if (length >= ONE_BYTE_LENGTHS) {
+        if (length >= TWO_BYTE_LENGTHS) break;
+        length = ((length & 63) << 8) | buf[at++];
+      }
+      const keyStart = at;
+      const keyEnd = keyStart + length;
+      if (keyEnd + 2 > end) break;
+      at = keyEnd;
+      const form = buf[at++];
+      length = form;
+      if (form >= ONE_BYTE_LENGTHS) {
+        if (form < TWO_BYTE_LENGTHS) length = ((form & 63) << 8) | buf[at++];
+        else if (form >= INT_8 && form <= INT_32) length = 1 << (form - INT_8);
+        else break;
+      }
+      if (at + length > end) break;
+      pos = at + length;
+      const shard = shardOfSlot[slotOf(buf, keyStart, keyEnd)];
+      plan.met[shard] = 1;
+      const batch = batches[shard];
+      if (batch === null) continue;
+      reader.pos = pos;
+      if (deadline !== NO_DEADLINE && deadline <= parts.nowMs) this.expired++;
+      else if (form >= INT_8) this.addNumber(batch, keyStart, keyEnd, at, deadline);
+      else if (batch.add(keyStart, keyEnd, at, pos, deadline)) this.put(batch);
+    }
+    reader.pos = pos;
+    this.entries += count;
+    plan.note(count);
+    return count;
+  }
+
+  /** The value is an integer of 1, 2 or 4 bytes between `at` and the reader's position. */
+  private addNumber(batch: StringBatch, keyStart: number, keyEnd: number, at: number, deadline: number): void {
+    const { buf, pos } = this.reader;
+    const shift = 32 - ((pos - at) << 3);
+    let value = buf[at];
+    for (let i = 1; at + i < pos; i++) value |= buf[at + i] << (i << 3);
+    if (batch.addNumber(keyStart, keyEnd, (value << shift) >> shift, deadline)) this.put(batch);
+  }
+
+  private put(batch: StringBatch): void {
+    const count = batch.size;
+    const outcome = batch.put(this.batchDb, this.batchBuf, this.clock);
+    if (outcome !== PUT.ok) this.refuse(outcome === PUT.twice);
+    this.keys += count;
+  }
+
+  /** Returns false: the bytes of the buffer are not needed any more. */
+  private putAll(): boolean {
+    for (const batch of this.batches) if (batch !== null) this.put(batch);
+    return false;
+  }
+
+  private refuse(twice: boolean): never {
+    if (twice) throw new DamagedRdbError('a key occurs twice');
+    const { path, offset } = this.reader;
+    throw new NoRoomForFileError(path, offset);
+  }
+
+  protected override selected(): void {
+    this.putAll();
+    this.batchDb = (this.parts.firstDb ?? 0) + this.db;
+  }
+
+  protected override expect(keys: number): void {
+    this.plan.expect(this.batchDb, keys, this.reader.bytesLeft);
+  }
+
+  protected override library(code: string): void {
+    if (this.parts.owns(0)) this.parts.library(code);
+  }
+
+  protected override entry(rdbType: number): void {
+    const { reader, parts } = this;
+    this.readKey(rdbType);
+    const length = reader.sEnd - reader.sStart;
+    if (this.key.length < length) this.key = Buffer.alloc(length * 2);
+    reader.sBuf.copy(this.key, 0, reader.sStart, reader.sEnd);
+    const shard = this.shardOfSlot[slotOf(this.key, 0, length)];
+    this.plan.met[shard] = 1;
+    this.plan.note(1);
+    const expired = this.deadline !== NO_DEADLINE && this.deadline <= parts.nowMs;
+    if (expired && parts.owns(shard)) this.expired++;
+    if (!parts.owns(shard) || expired) skipRdbValue(rdbType, reader);
+    else this.load(rdbType, shard, length);
+    this.entries++;
+  }
+
+  private load(rdbType: number, shard: number, keyBytes: number): void {
+    const { reader, parts, key, batchDb: db } = this;
+    const ks = parts.spaces[shard];
+    const value = this.values[shard];
+    const hash = parts.hasher.hash(key, 0, keyBytes);
+    if (reader.isArriving) this.needValue(rdbType);
+    this.holds = true;
+    const outcome = value.read(rdbType, reader);
+    const room = outcome !== READ.noRoom && ks.reserve(keyBytes + ENTRY_ROOM_BYTES);
+    const twice = ks.find(db, hash, key, 0, keyBytes) !== 0;
+    if (outcome === READ.ok && room && !twice) this.link(ks, value, hash, keyBytes);
+    else value.drop();
+    this.holds = false;
+    if (outcome === READ.damaged) throw value.damage!;
+    if (outcome === READ.empty) return this.noteEmpty(keyBytes);
+    if (twice || !room) this.refuse(twice);
+  }
+
+  /** Throws NOT_YET before anything is built from a part of the value. */
+  private needValue(rdbType: number): void {
+    const { pos } = this.reader;
+    skipRdbValue(rdbType, this.reader);
+    this.reader.pos = pos;
+  }
+
+  private noteEmpty(keyBytes: number): void {
+    if (this.empty++ < EMPTY_KEYS_NAMED) this.emptyKeys.push(this.key.toString('latin1', 0, keyBytes));
+  }
+
+  private link(ks: Keyspace, value: RdbValueReader, hash: number, keyBytes: number): void {
+    const { reader, key, batchDb: db, deadline } = this;
+    ks.clock = this.clock;
+    const h =
+      value.type === TYPE_STRING
+        ? ks.setString(db, hash, key, 0, keyBytes, reader.sBuf, reader.sStart, reader.sEnd, deadline, 0)
+        : ks.createStructure(db, hash, key, 0, keyBytes, value.type, value.root, value.encoding, deadline, 0);
+    setUsage(ks, h, this.idleSeconds, this.frequency);
+    this.keys++;
+  }
+}

@@ -1,0 +1,90 @@
+/**
+ * Writes an RDB file to a sink: gathers bytes, passes them on in large pieces, and adds the checksum.
+ *
+ *   "REDIS0010" | aux fields | (select db | resize | entries …) … | eof | CRC-64
+ */
+
+import { RDB_OPCODE, RDB_VERSION } from '../keyspace/rdb-types.ts';
+import { Crc64 } from '../types/crc64.ts';
+import { RdbWriter } from '../types/rdb-writer.ts';
+
+/** Size of a piece: small enough that checksum and write take 0.1 ms, because other threads want the core. */
+const PIECE_BYTES = 64 * 1024;
+const CHECKSUM_BYTES = 8;
+
+/** Where the bytes of an RDB file go. */
+export interface RdbSink {
+  /**
+   * Takes the next bytes. The buffer is reused after the call. May wait: no latch is held. Throws an error with `syscall` if the
+   * bytes cannot be delivered; the snapshot then fails with its message.
+   */
+  write(bytes: Buffer): void;
+}
+
+export class RdbOutput {
+  /** Takes the parts of entries. Call `flushIfLarge` between entries. */
+  readonly out = new RdbWriter();
+  private readonly sink: RdbSink;
+  private readonly crc = new Crc64();
+  private readonly withChecksum: boolean;
+
+  /** `packs`: setting rdbcompression; `withChecksum`: setting rdbchecksum. */
+  constructor(sink: RdbSink, packs: boolean, withChecksum: boolean) {
+    this.sink = sink;
+    this.withChecksum = withChecksum;
+    this.out.packs = packs;
+    this.out.text(`REDIS${String(RDB_VERSION).padStart(4, '0')}`);
+  }
+
+  aux(name: string, value: string): void {
+    this.out.byte(RDB_OPCODE.aux);
+    this.out.stringText(name);
+    this.out.stringText(value);
+  }
+
+  /** A function library: its code, one byte per character. */
+  library(code: string): void {
+    this.out.byte(RDB_OPCODE.function2);
+    this.out.stringText(code);
+  }
+
+  /** Starts the entries of database `db`. `deadlines`: how many of its `keys` have a deadline. */
+  selectDb(db: number, keys: number, deadlines: number): void {
+    this.out.byte(RDB_OPCODE.selectDb);
+    this.out.length(db);
+    this.out.byte(RDB_OPCODE.resizeDb);
+    this.out.length(keys);
+    this.out.length(deadlines);
+  }
+
+  flushIfLarge(): void {
+    if (this.out.pos >= PIECE_BYTES) this.flush();
+  }
+
+  private flush(): void {
+    const { buf, pos } = this.out;
+    this.pass(buf.subarray(0, pos));
+    this.out.clear();
+  }
+
+  /** Writes a long string without copying it. */
+  longString(bytes: Buffer): void {
+    this.out.length(bytes.length);
+    this.flush();
+    this.pass(bytes);
+  }
+
+  private pass(bytes: Buffer): void {
+    if (this.withChecksum) this.crc.update(bytes, 0, bytes.length);
+    this.sink.write(bytes);
+  }
+
+  /** Writes the end mark and the checksum; 0 stands for no checksum. */
+  end(): void {
+    this.out.byte(RDB_OPCODE.eof);
+    this.flush();
+    const sum = Buffer.alloc(CHECKSUM_BYTES);
+    if (this.withChecksum) this.crc.writeTo(sum, 0);
+    this.sink.write(sum);
+  }
+}

@@ -1,0 +1,94 @@
+/**
+ * Reads a snapshot while it arrives. It never waits: if bytes are missing, `need` throws NOT_YET. The caller goes back to the beginning of
+ * the entry, and tries again when `refill` returns true.
+ */
+
+import { type BroadcastPipe, PIPE } from '../../../native-free-shm/broadcast-pipe.ts';
+import { DamageError } from './damage.ts';
+import { NOT_YET, RdbInput, type SumShare } from './rdb-input.ts';
+
+const NAME = 'The snapshot of the master';
+const BUFFER_BYTES = 256 * 1024;
+/** Each thread holds a whole entry in its buffer. */
+const MOST_ENTRY_BYTES = 128 * 2 ** 20;
+/** In place of the unknown length. It limits the tables that a damaged number of keys can create. */
+const ASSUMED_BYTES = 96 * 2 ** 20;
+
+export class EntryTooLargeError extends DamageError {
+  constructor(offset: number) {
+    const problem = `an entry has more than ${MOST_ENTRY_BYTES} bytes`;
+    super(NAME, offset, problem, 'The next attempt uses a file.', 'cannot be loaded from the socket');
+  }
+}
+
+export class PipeCutError extends DamageError {
+  constructor(offset: number) {
+    super(NAME, offset, 'the rest did not come', '', 'ends');
+  }
+}
+
+export class RdbPipeReader extends RdbInput {
+  override readonly isArriving = true;
+  private readonly pipe: BroadcastPipe;
+  private readonly reader: number;
+  private readonly madeRoom: () => void;
+  /** All bytes of the snapshot have been in the buffer. */
+  private hasAll = false;
+  private isStarved = false;
+  /** The next attempt needs this many bytes in the buffer. */
+  private wanted = 0;
+
+  /** `reader`: its number in the pipe. `madeRoom`: wakes the writer. */
+  constructor(pipe: BroadcastPipe, reader: number, share: SumShare, madeRoom: () => void) {
+    super(NAME, Buffer.alloc(BUFFER_BYTES), share);
+    this.pipe = pipe;
+    this.reader = reader;
+    this.madeRoom = madeRoom;
+  }
+
+  override get bytesLeft(): number {
+    return ASSUMED_BYTES;
+  }
+
+  override need(bytes: number): void {
+    if (this.pos + bytes <= this.end) return;
+    if (this.hasAll) throw this.damage('unexpected end');
+    this.isStarved = true;
+    throw NOT_YET;
+  }
+
+  override refill(): boolean {
+    if (this.isStarved) this.makeRoom();
+    while (this.end < this.wanted && !this.hasAll) if (!this.receive()) return false;
+    return true;
+  }
+
+  /** False: the pipe has no news. */
+  private receive(): boolean {
+    const bytes = this.pipe.read(this.reader, this.buf.subarray(this.end));
+    if (bytes === PIPE.gone) throw new PipeCutError(this.offset);
+    if (bytes === PIPE.ended) this.hasAll = true;
+    if (bytes > 0) {
+      this.end += bytes;
+      this.madeRoom();
+    }
+    return bytes !== 0;
+  }
+
+  /** Each attempt has twice the bytes, so a long entry is parsed only a few times. */
+  private makeRoom(): void {
+    const left = this.end - this.pos;
+    if (left >= MOST_ENTRY_BYTES) throw new EntryTooLargeError(this.offset);
+    this.isStarved = false;
+    this.wanted = Math.min(left * 2 + 1, MOST_ENTRY_BYTES);
+    this.moveTo(this.wanted > this.buf.length ? Buffer.allocUnsafeSlow(this.wanted) : this.buf);
+  }
+
+  /** After the checksum. False: it is not known yet whether the transfer ends there. */
+  endsHere(): boolean {
+    this.moveTo(this.buf);
+    if (this.end === 0) this.receive();
+    if (this.end > 0) throw this.damage('bytes follow its end');
+    return this.hasAll;
+  }
+}

@@ -1,0 +1,162 @@
+/** Reads the structure of an RDB file. Subclasses handle the entries. */
+
+import { MAX_KEY_BYTES, NO_DEADLINE } from '../keyspace/entry.ts';
+import { readRdbLibrary } from '../keyspace/rdb-library.ts';
+import { RDB_OPCODE, rdbTypeOf } from '../keyspace/rdb-types.ts';
+import {
+  ADVICE_FOR_MODULES,
+  isKnownRdbType,
+  moduleName,
+  refuseRdbType,
+  UnknownRdbError,
+} from '../keyspace/rdb-unknown.ts';
+import { DamagedRdbError } from '../types/rdb-reader.ts';
+import type { RdbInput } from './rdb-input.ts';
+
+const ADVICE_FOR_LONG_KEYS = `Keys have at most ${MAX_KEY_BYTES} bytes. Rename it on the server that wrote the file.`;
+const ADVICE_FOR_MOVES = 'Save again on the server that wrote the file, after the slots have been moved.';
+/** Kinds of parts in a module's data. Each part begins with its kind as a length. */
+const MODULE_PART = { end: 0, signed: 1, unsigned: 2, float: 3, double: 4, string: 5 } as const;
+
+export abstract class RdbWalk {
+  /** Number of function libraries so far. */
+  libraries = 0;
+  /** Database in which the replication stream goes on. */
+  streamDb = 0;
+  /** Modules with data beside the keys, which is skipped. */
+  readonly modules = new Set<string>();
+  protected readonly reader: RdbInput;
+  protected db = 0;
+  /** Unix ms, for the next entry. */
+  protected deadline = NO_DEADLINE;
+  /** How the next entry was used; -1: the file does not say. */
+  protected idleSeconds = -1;
+  protected frequency = -1;
+  private readonly databases: number;
+
+  /** `databases`: how many the server has. */
+  constructor(reader: RdbInput, databases: number) {
+    this.reader = reader;
+    this.databases = databases;
+  }
+
+  /** Reads key and value of an entry. The reader is at the key. */
+  protected abstract entry(rdbType: number): void;
+
+  /** Called when entries of another database follow. */
+  protected selected(): void {}
+
+  /** Called with the number of keys of the database, as the file has it. It may be wrong. */
+  protected expect(_keys: number): void {}
+
+  /** Called with a function library: its code, one byte per character. */
+  protected library(_code: string): void {}
+
+  private aux(): void {
+    const { reader } = this;
+    reader.string();
+    const name = reader.sBuf.toString('latin1', reader.sStart, reader.sEnd);
+    reader.string();
+    if (name === 'repl-stream-db')
+      this.streamDb = Math.max(Number(reader.sBuf.toString('latin1', reader.sStart, reader.sEnd)) | 0, 0);
+  }
+
+  /** Reads the key of an entry. Throws if its type or length is not supported. */
+  protected readKey(rdbType: number): void {
+    const { reader } = this;
+    reader.string();
+    if (!isKnownRdbType(rdbType))
+      refuseRdbType(rdbType, reader, reader.sBuf.toString('latin1', reader.sStart, reader.sEnd));
+    const bytes = reader.sEnd - reader.sStart;
+    if (bytes > MAX_KEY_BYTES) throw new UnknownRdbError(`a key of ${bytes} bytes is too long`, ADVICE_FOR_LONG_KEYS);
+  }
+
+  /** Reads an entry or opcode. Returns true at the end. Throws DamagedRdbError and DamageError. */
+  next(): boolean {
+    const { reader } = this;
+    const code = reader.byte();
+    switch (code) {
+      case RDB_OPCODE.eof:
+        reader.checkSum();
+        return true;
+      case RDB_OPCODE.selectDb:
+        this.db = reader.length();
+        if (this.db >= this.databases) throw tooFewDatabases(this.db, this.databases);
+        this.selected();
+        return false;
+      case RDB_OPCODE.resizeDb:
+        this.expect(reader.length());
+        reader.length();
+        return false;
+      case RDB_OPCODE.aux:
+        this.aux();
+        return false;
+      case RDB_OPCODE.expireTimeMs:
+        this.deadline = reader.millis();
+        return false;
+      case RDB_OPCODE.expireTime:
+        this.deadline = reader.seconds() * 1000;
+        return false;
+      case RDB_OPCODE.freq:
+        this.frequency = reader.byte();
+        return false;
+      case RDB_OPCODE.idle:
+        this.idleSeconds = reader.length();
+        return false;
+      case RDB_OPCODE.function2:
+      case RDB_OPCODE.functionPreGa:
+        this.library(readRdbLibrary(code, reader)!);
+        this.libraries++;
+        return false;
+      case RDB_OPCODE.slotInfo:
+        // slot number, its keys, and keys with a deadline: hints like those of resizeDb
+        for (let i = 0; i < 3; i++) reader.length();
+        return false;
+      case RDB_OPCODE.moduleAux:
+        this.modules.add(moduleName(reader.bigLength()));
+        skipModuleAux(reader);
+        return false;
+      case RDB_OPCODE.keyMetaOrSlotImport:
+        if (reader.isValkey) throw new UnknownRdbError('slots were being moved to the server', ADVICE_FOR_MOVES);
+        throw new UnknownRdbError('a module has attached data to a key', ADVICE_FOR_MODULES);
+    }
+    this.entry(rdbTypeOf(code, reader.isValkey));
+    this.deadline = NO_DEADLINE;
+    this.idleSeconds = this.frequency = -1;
+    return false;
+  }
+}
+
+/** The data uses database `db`, but this server has only `databases`. */
+export function tooFewDatabases(db: number, databases: number): UnknownRdbError {
+  const advice = `The setting databases must be at least ${db + 1}.`;
+  return new UnknownRdbError(`it uses database ${db}, but this server has only ${databases}`, advice);
+}
+
+/** Skips the time of writing, then parts up to an end mark. */
+function skipModuleAux(reader: RdbInput): void {
+  reader.length();
+  reader.length();
+  for (;;) {
+    const part = reader.length();
+    switch (part) {
+      case MODULE_PART.end:
+        return;
+      case MODULE_PART.signed:
+      case MODULE_PART.unsigned:
+        reader.bigLength();
+        break;
+      case MODULE_PART.float:
+        reader.skip(4);
+        break;
+      case MODULE_PART.double:
+        reader.skip(8);
+        break;
+      case MODULE_PART.string:
+        reader.skipString();
+        break;
+      default:
+        throw new DamagedRdbError(`the data of a module has an unknown part ${part}`);
+    }
+  }
+}

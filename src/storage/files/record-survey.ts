@@ -1,0 +1,77 @@
+/** Reads a file of records of any Redis server without running them, and finds the end of the last whole one. */
+import { type Files, OPEN } from '../../env/files.ts';
+import type { Args } from '../../resp/args.ts';
+import { DamageError, UnknownDataError } from './damage.ts';
+import { replaySteps, TornRecordError } from './replay.ts';
+
+export interface RecordsSurveyed {
+  records: number;
+  /** The setting `databases` that they need. */
+  databases: number;
+  /** End of the last whole record or transaction (MULTI … EXEC). */
+  wholeTo: number;
+  /** Size of the file. Bytes after `wholeTo` are a torn write. */
+  size: number;
+  /** Damage other than a torn write; null: none. */
+  damage: DamageError | null;
+}
+
+/** Throws DamageError if the record cannot be loaded. */
+export type RecordValidator = (path: string, offset: number, args: Args) => void;
+
+/** Damage in an append-only file of Redis. */
+export function damagedRecords(path: string, offset: number, problem: string): DamageError {
+  const advice = `Use a backup, or cut off everything from this byte on: truncate -s ${offset} ${path}`;
+  return new DamageError(path, offset, `Bad file format reading the append only file: ${problem}`, advice);
+}
+
+/** Reads the file from byte `from` on. Throws system errors. */
+export function* surveyRecords(
+  files: Files,
+  path: string,
+  from: number,
+  validator: RecordValidator | null = null,
+): Generator<void, RecordsSurveyed, void> {
+  const surveyed: RecordsSurveyed = {
+    records: 0,
+    databases: 0,
+    wholeTo: from,
+    size: sizeOf(files, path),
+    damage: null,
+  };
+  let openedAt = -1;
+  const handler = {
+    apply: (db: number, args: Args, offset: number) => {
+      validator?.(path, offset, args);
+      surveyed.databases = Math.max(surveyed.databases, db + 1);
+      surveyed.records++;
+      return true;
+    },
+    bracket: (opens: boolean, offset: number) => {
+      // Redis logs a second MULTI, or an EXEC alone, as a failed record, and goes on
+      if (!opens) openedAt = -1;
+      else if (openedAt < 0) openedAt = offset;
+    },
+    progress() {},
+  };
+  try {
+    yield* replaySteps(files, [{ path, from, end: surveyed.size }], handler);
+    surveyed.wholeTo = surveyed.size;
+  } catch (error) {
+    if (!(error instanceof DamageError)) throw error;
+    surveyed.wholeTo = error.offset;
+    if (error instanceof UnknownDataError) surveyed.damage = error;
+    else if (!(error instanceof TornRecordError)) surveyed.damage = damagedRecords(path, error.offset, error.problem);
+  }
+  if (openedAt >= 0) surveyed.wholeTo = openedAt;
+  return surveyed;
+}
+
+export function sizeOf(files: Files, path: string): number {
+  const fd = files.open(path, OPEN.read);
+  try {
+    return files.size(fd);
+  } finally {
+    files.close(fd);
+  }
+}

@@ -1,0 +1,175 @@
+/**
+ * Recovery of a data set: scans all shards, computes the greatest consistent cut, cuts the files there and opens them for appending.
+ *
+ * After a crash at any point the next recovery computes the same cut (rule "consistent cut"), because of this order:
+ *   1 scan, cut, checks   nothing is changed; if the start is refused, the files are as before
+ *   2 truncate and sync   file by file, the last one of a shard first. What is cut off belongs to no kept transaction. The increment before
+ *                         the last one is synced too, because an interrupted rewrite may not have done so
+ *   3 replay              by the caller (replay.ts), each shard on any thread
+ *   4 append              after step 2 is done for all shards
+ */
+import { type Files, OPEN } from '../../env/files.ts';
+import type { JournalStart, Policy } from '../journal/journal-memory.ts';
+import { DamageError } from './damage.ts';
+import { type DataSet, type Place, readShardManifest, shardFiles } from './data-set.ts';
+import { checkSafe, greatestCut } from './greatest-cut.ts';
+import { beginIncrement } from './journal-file.ts';
+import { type ScanResult, type ShardFile, scanShard } from './scan.ts';
+
+export interface RecoveryOptions {
+  /** Setting aof-load-truncated: cuts a torn tail; else it is refused. */
+  loadTruncated: boolean;
+  /** Takes a line for the operator. */
+  warn: (text: string) => void;
+}
+
+/** A shard after step 2. Can be posted to another thread. */
+export interface RecoveredShard {
+  shard: number;
+  /** Files to replay in order, each up to byte `end`. */
+  files: { path: string; end: number }[];
+  position: number;
+  /** The last file, open for appending. */
+  fd: number;
+  fileBytes: number;
+  salt: number;
+}
+
+/** Bytes would have to be cut off, but aof-load-truncated forbids it. */
+export class TruncatedError extends Error {}
+
+/** Steps 1 and 2. Throws DamageError, LostDurableDataError, TruncatedError and system errors. */
+export function recoverShards(place: Place, dataSet: DataSet, options: RecoveryOptions): RecoveredShard[] {
+  return cutShards(place, scanAll(place, dataSet), options);
+}
+
+/** Step 1 alone: returns by shard the files that a start would replay, and changes nothing. Throws like recoverShards. */
+export function filesToReplay(place: Place, dataSet: DataSet): RecoveredShard['files'][] {
+  const scans = scanAll(place, dataSet);
+  const cut = safeCut(scans);
+  return scans.map((scan, shard) => replayRanges(scan, cutPlace(scan, cut[shard])));
+}
+
+function safeCut(scans: readonly ScanResult[]): number[] {
+  const cut = greatestCut(scans);
+  checkSafe(scans, cut);
+  return cut;
+}
+
+function scanAll(place: Place, dataSet: DataSet): ScanResult[] {
+  return scanOrders(place, dataSet).map(({ shard, shards, files }) => scanShard(place.files, files, shard, shards));
+}
+
+/** The files of a shard, to be scanned on any thread. */
+export interface ScanOrder {
+  shard: number;
+  shards: number;
+  files: ShardFile[];
+}
+
+/** By shard. Throws DamageError. */
+export function scanOrders(place: Place, { shards }: DataSet): ScanOrder[] {
+  return Array.from({ length: shards }, (_, shard) => ({
+    shard,
+    shards,
+    files: shardFiles(place, shard, readShardManifest(place, shard)),
+  }));
+}
+
+/** Like recoverShards, with the results of scans that the caller has done. */
+export function cutShards(place: Place, scans: readonly ScanResult[], options: RecoveryOptions): RecoveredShard[] {
+  const cut = safeCut(scans);
+  const places = scans.map((scan) => cutPlace(scan, cut[scan.shard]));
+  scans.forEach((scan, shard) => {
+    const bytes = bytesCut(scan, places[shard]);
+    if (bytes === 0) return;
+    const text = cutText(scan, places[shard], cut[shard]);
+    if (!options.loadTruncated) throw new TruncatedError(`${text}: aof-load-truncated is no, so nothing was changed`);
+    options.warn(text);
+  });
+  return scans.map((scan, shard) => applyCut(place, scan, scans.length, cut[shard], places[shard]));
+}
+
+/** Where a cut is: after byte `end` of a file whose size is `size`. */
+interface CutPlace {
+  file: number;
+  end: number;
+  size: number;
+}
+
+function cutPlace(scan: ScanResult, cut: number): CutPlace {
+  const size = (file: number): number => scan.fileBytes[file];
+  if (cut === scan.end) return { file: scan.endFile, end: scan.endOffset, size: size(scan.endFile) };
+  const part = scan.parts.find(({ start }) => start === cut);
+  if (part === undefined || part.file < scan.files.length - 2)
+    throw new DamageError(lastFile(scan).path, 0, `the data would have to be cut at position ${cut}, before this file`);
+  return { file: part.file, end: part.offset, size: size(part.file) };
+}
+
+/** Number of bytes in a shard's files after the cut. */
+function bytesCut(scan: ScanResult, { file, end, size }: CutPlace): number {
+  const last = scan.files.length - 1;
+  return size - end + (file < last ? scan.fileBytes[last] : 0);
+}
+
+function cutText(scan: ScanResult, { file, end, size }: CutPlace, position: number): string {
+  const last = scan.files.length - 1;
+  const why: string[] = [];
+  if (scan.tornBytes > 0) why.push(`${scan.tornBytes} bytes of it are a torn write`);
+  if (file === scan.endFile && end < scan.endOffset)
+    why.push(`${scan.endOffset - end} bytes of it follow a transaction that is incomplete in another shard`);
+  if (file < last) why.push(`all ${scan.fileBytes[last]} bytes of ${scan.files[last].path} are dropped too`);
+  return `${scan.files[file].path}: cut from ${size} to ${end} bytes, position ${position} (${why.join(', ')})`;
+}
+
+function applyCut(place: Place, scan: ScanResult, shards: number, cut: number, at: CutPlace): RecoveredShard {
+  const { files } = place;
+  const lastIndex = scan.files.length - 1;
+  const fd = files.open(lastFile(scan).path, OPEN.update);
+  const emptied = at.file < lastIndex;
+  const { end, size } = emptied ? { end: 0, size: scan.fileBytes[lastIndex] } : at;
+  if (end < size) files.truncate(fd, end);
+  if (lastIndex > 0 && !scan.files[lastIndex - 1].isBase) {
+    // must be empty before the other file is cut, or there would be a gap between them
+    if (emptied) files.syncData(fd);
+    settleBefore(files, scan.files[lastIndex - 1].path, emptied ? at.end : Number.POSITIVE_INFINITY);
+  }
+  const begin = scan.unbegun || emptied;
+  const begun = begin ? beginIncrement(files, fd, { shard: scan.shard, shards, start: cut }) : null;
+  files.syncData(fd);
+  return {
+    shard: scan.shard,
+    files: replayRanges(scan, at),
+    position: cut,
+    fd,
+    fileBytes: begun?.fileBytes ?? end,
+    salt: begun?.salt ?? scan.salt,
+  };
+}
+
+function replayRanges({ files }: ScanResult, at: CutPlace): RecoveredShard['files'] {
+  return files.map(({ path }, index) => ({ path, end: replayEnd(index, files.length - 1, at) }));
+}
+
+function replayEnd(index: number, lastIndex: number, at: CutPlace): number {
+  if (index === at.file) return at.end;
+  return index === lastIndex ? 0 : Number.POSITIVE_INFINITY;
+}
+
+/** Cuts the increment before the last one to `end` bytes, and syncs it. */
+function settleBefore(files: Files, path: string, end: number): void {
+  const fd = files.open(path, OPEN.update);
+  if (end < files.size(fd)) files.truncate(fd, end);
+  files.syncData(fd);
+  files.close(fd);
+}
+
+function lastFile(scan: ScanResult): ShardFile {
+  return scan.files[scan.files.length - 1];
+}
+
+/** The state in which the journal of a recovered shard opens. */
+export function startOf(recovered: RecoveredShard, policy: Policy): JournalStart {
+  const { position, fd, fileBytes, salt } = recovered;
+  return { position, fd, fileBytes, salt, policy };
+}

@@ -1,0 +1,105 @@
+/**
+ * Finds the data files of a Redis server, and checks whether they are still those that were taken over. They are only read, so users can go
+ * back to Redis.
+ *
+ *   <dir>/<appenddirname>/<appendfilename>.manifest     Redis 7: a base (RDB, records, or both) and increments
+ *   <dir>/<appendfilename>                              before Redis 7: records, perhaps after an RDB preamble
+ *   <dir>/<dbfilename>                                  a snapshot, if there is no append-only file
+ *
+ * Invariant 1: a data set beside Redis files has a file `skein.taken-over`, which describes them as they were when it was created.
+ */
+import { crc32 } from 'node:zlib';
+import { type Files, OPEN, readFully, readWhole } from '../../env/files.ts';
+import { manifestFileName, readManifest } from './aof-manifest.ts';
+import { DamageError } from './damage.ts';
+import type { Place } from './data-set.ts';
+
+/** File in the data set's folder. */
+export const TAKEN_OVER = 'skein.taken-over';
+
+/** Size of the part at the end of a file whose checksum shows changes. */
+const TAIL_BYTES = 64 * 1024;
+
+export interface RedisFile {
+  path: string;
+  /** Only the last file that Redis appended to may be torn. */
+  mayBeTorn: boolean;
+  /** Records may follow RDB data. Expired keys are loaded, because later records may prolong their lives. */
+  inJournal: boolean;
+}
+
+export interface RedisData {
+  /** Path for the log. */
+  what: string;
+  /** In loading order. */
+  files: RedisFile[];
+}
+
+/** The append-only files of a Redis server; null: there are none. Throws DamageError. */
+export function findRedisJournal(place: Place): RedisData | null {
+  const path = `${place.folder}/${manifestFileName(place.prefix)}`;
+  if (place.files.exists(path)) return { what: path, files: filesOf(place, path) };
+  const single = `${place.parent}/${place.prefix}`;
+  if (!place.files.exists(single)) return null;
+  return { what: single, files: [{ path: single, mayBeTorn: true, inJournal: true }] };
+}
+
+/** The snapshot at `path`; null: there is none. */
+export function findRedisSnapshot(files: Files, path: string): RedisData | null {
+  return files.exists(path) ? { what: path, files: [{ path, mayBeTorn: false, inJournal: false }] } : null;
+}
+
+function filesOf(place: Place, path: string): RedisFile[] {
+  const manifest = readManifest(place.files, path, true);
+  const named = [...(manifest.base === null ? [] : [manifest.base]), ...manifest.increments];
+  if (named.length === 0) throw new DamageError(path, 0, 'it names no file');
+  return named.map(({ name }, i) => {
+    const file = locate(place, name);
+    if (!place.files.exists(file))
+      throw new DamageError(file, 0, 'the manifest names it, but there is No such file or directory');
+    return { path: file, mayBeTorn: i === named.length - 1, inJournal: true };
+  });
+}
+
+/** An interrupted upgrade of Redis may have named the old single file in the manifest before moving it. */
+function locate({ files, folder, parent, prefix }: Place, name: string): string {
+  const inside = `${folder}/${name}`;
+  const outside = `${parent}/${prefix}`;
+  return name === prefix && !files.exists(inside) && files.exists(outside) ? outside : inside;
+}
+
+/**
+ * Contents of `skein.taken-over` for the Redis files in the data set's folder: size, checksum of the end and name of each. Empty if there
+ * are none. Moving or copying the files does not change it.
+ */
+export function describeRedisFiles(place: Place): Buffer {
+  const { files, folder, prefix } = place;
+  const manifest = `${folder}/${manifestFileName(prefix)}`;
+  if (!files.exists(manifest)) return Buffer.alloc(0);
+  const names = [manifest, ...filesOf(place, manifest).map(({ path }) => path)];
+  const lines = names.map((path) => `${describe(files, path)} ${path.slice(path.lastIndexOf('/') + 1)}\n`).join('');
+  return Buffer.from(`${lines}crc32 ${hex(crc32(lines))}\n`, 'utf8');
+}
+
+function describe(files: Files, path: string): string {
+  const fd = files.open(path, OPEN.read);
+  try {
+    const size = files.size(fd);
+    const tail = Buffer.alloc(Math.min(size, TAIL_BYTES));
+    return `${size} ${hex(crc32(tail.subarray(0, readFully(files, fd, tail, tail.length, size - tail.length))))}`;
+  } finally {
+    files.close(fd);
+  }
+}
+
+function hex(value: number): string {
+  return value.toString(16).padStart(8, '0');
+}
+
+/** Are the Redis files beside the data set, if any, the ones that `skein.taken-over` describes? */
+export function knowsRedisFiles(place: Place): boolean {
+  const now = describeRedisFiles(place);
+  if (now.length === 0) return true;
+  const path = `${place.folder}/${TAKEN_OVER}`;
+  return place.files.exists(path) && readWhole(place.files, path).equals(now);
+}

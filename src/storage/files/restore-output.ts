@@ -1,0 +1,105 @@
+/** Writes a snapshot as one RESTORE command per key. Under the latch it only notes where entries begin; `flushIfLarge` does the work. */
+
+import { ReplyWriter } from '../../resp/reply-writer.ts';
+import { RDB_OPCODE, RDB_VERSION } from '../keyspace/rdb-types.ts';
+import { RdbReader } from '../types/rdb-reader.ts';
+import { RdbWriter } from '../types/rdb-writer.ts';
+import type { RdbSink } from './rdb-output.ts';
+import type { SnapshotOutput } from './snapshot-writer.ts';
+
+const PIECE_BYTES = 64 * 1024;
+/** A command must stay well below the 2 GiB that a server can parse. */
+const MOST_ENTRY_BYTES = 2 ** 30;
+
+export class EntryTooLarge extends Error {}
+
+export class RestoreOutput implements SnapshotOutput {
+  readonly out = new RdbWriter();
+  private readonly sink: RdbSink;
+  private readonly payload = new RdbWriter();
+  private readonly frames = new ReplyWriter();
+  /** Positions in `out` at which an entry ends. */
+  private ends: number[] = [];
+  /** The bytes of the unfinished entry that have left `out`. */
+  private pieces: Buffer[] = [];
+  private pieceBytes = 0;
+
+  constructor(sink: RdbSink, packs: boolean) {
+    this.sink = sink;
+    this.out.packs = packs;
+  }
+
+  /** All keys of a cluster are in database 0. */
+  selectDb(): void {}
+
+  beginEntry(): void {
+    this.ends.push(this.out.pos);
+  }
+
+  flushIfLarge(): void {
+    if (this.out.pos >= PIECE_BYTES) this.flush();
+  }
+
+  longString(bytes: Buffer): void {
+    this.out.length(bytes.length);
+    this.flush();
+    this.keep(bytes);
+  }
+
+  end(): void {
+    this.ends.push(this.out.pos);
+    this.flush();
+  }
+
+  private flush(): void {
+    const { out, frames } = this;
+    let start = 0;
+    for (const end of this.ends) {
+      if (this.pieceBytes > 0) {
+        const entry = Buffer.concat([...this.pieces, out.buf.subarray(start, end)]);
+        this.pieces = [];
+        this.pieceBytes = 0;
+        this.writeCommand(entry, 0, entry.length);
+      } else if (end > start) this.writeCommand(out.buf, start, end);
+      start = end;
+    }
+    this.keep(out.buf.subarray(start, out.pos));
+    this.ends = [];
+    out.clear();
+    this.sink.write(frames.buf.subarray(0, frames.pos));
+    frames.rewind(0);
+  }
+
+  private keep(bytes: Buffer): void {
+    this.pieceBytes += bytes.length;
+    if (this.pieceBytes > MOST_ENTRY_BYTES) throw new EntryTooLarge('a value is larger than 1 GiB');
+    this.pieces.push(Buffer.from(bytes));
+  }
+
+  /** buf[start, end) is an entry of an RDB file: [deadline] [usage] type key value. */
+  private writeCommand(buf: Buffer, start: number, end: number): void {
+    const { payload, frames } = this;
+    const reader = new RdbReader(buf, start, end);
+    const options = ['REPLACE', 'ABSTTL'];
+    let deadline = 0;
+    let type = reader.byte();
+    for (; ; type = reader.byte()) {
+      // for RESTORE, 0 means no deadline
+      if (type === RDB_OPCODE.expireTimeMs) deadline = Math.max(reader.millis(), 1);
+      else if (type === RDB_OPCODE.idle) options.push('IDLETIME', String(reader.length()));
+      else if (type === RDB_OPCODE.freq) options.push('FREQ', String(reader.byte()));
+      else break;
+    }
+    reader.string();
+    payload.clear();
+    payload.byte(type);
+    payload.raw(buf, reader.pos, end);
+    payload.sealPayload(0, RDB_VERSION);
+    frames.array(4 + options.length);
+    frames.bulkText('RESTORE');
+    frames.bulk(reader.sBuf, reader.sStart, reader.sEnd);
+    frames.bulkNumber(deadline);
+    frames.bulk(payload.buf, 0, payload.pos);
+    for (const option of options) frames.bulkText(option);
+  }
+}

@@ -1,0 +1,325 @@
+/**
+ * Checks the journal files of a shard without knowing any command: are they whole, where do they end, and which transactions over several
+ * shards are after the last recorded durable position? Depends only on the bytes, so shards can be scanned in any order on any thread.
+ *
+ * The position and the checksum of every batch are checked. A batch that fails is
+ *   damage     in any file but the last two, or if a valid batch follows, or before a recorded durable position  ⇒ DamageError
+ *   torn tail  at the end of the last file, as a crash during a write leaves it                                  ⇒ the scan ends there
+ * Nothing is changed in either case. Two more cases are torn tails, if no recorded durable position is after them:
+ *   - A power loss may keep later pages of unsynced bytes and lose earlier ones. So valid batches may follow a batch with a lost page,
+ *     which shows as a sector of zeros.
+ *   - If a rewrite has just begun the last increment, the one before it may not be synced yet and lack its end, or everything. The last
+ *     increment is then ignored.
+ */
+import { crc32 } from 'node:zlib';
+import { type Files, OPEN } from '../../env/files.ts';
+import { type BatchHeader, HEADER_WORD, headerCrc, MAX_HEADER_BYTES, parseHeader } from '../journal/batch-header.ts';
+import { MAX_FILE_LINE_BYTES, parseFileLine, parseMarks } from './aof-lines.ts';
+import { ByteWindow } from './byte-window.ts';
+import { DamageError } from './damage.ts';
+import { checkRdbFile } from './rdb-check.ts';
+import { isRdbFile } from './rdb-file-reader.ts';
+
+const MARK_BYTES = 64 * 1024;
+const SECTOR_BYTES = 512;
+const ZEROS = Buffer.alloc(SECTOR_BYTES);
+
+export interface ShardFile {
+  path: string;
+  isBase: boolean;
+}
+
+/** A part of a transaction over several shards, after the shard's recorded durable position. */
+export interface ScannedPart {
+  start: number;
+  /** Index of its file, and offset of its batch there. */
+  file: number;
+  offset: number;
+  /** Ends of all parts: shard, end, shard, end … */
+  ends: number[];
+}
+
+/** Result for a shard. Can be posted to another thread. */
+export interface ScanResult {
+  shard: number;
+  files: ShardFile[];
+  /** Position after the last whole batch; its file and the offset there. */
+  end: number;
+  endFile: number;
+  endOffset: number;
+  salt: number;
+  /** Greatest durable position that the files record. */
+  safe: number;
+  /** By shard: the position up to which transactions before `safe` reach. */
+  required: number[];
+  /** Ascending; only those after `safe`. */
+  parts: ScannedPart[];
+  /** Bytes after `endOffset` in that file. */
+  tornBytes: number;
+  /** Size of each file; 0 for an RDB file. */
+  fileBytes: number[];
+  /** The last file has no first line yet. */
+  unbegun: boolean;
+}
+
+/** `shardFiles`: the base, if there is one, then the increments in order. Throws DamageError and system errors. */
+export function scanShard(files: Files, shardFiles: ShardFile[], shard: number, shards: number): ScanResult {
+  const steps = scanSteps(files, shardFiles, shard, shards);
+  for (;;) {
+    const step = steps.next();
+    if (step.done) return step.value;
+  }
+}
+
+/** Yields after each batch. */
+export function* scanSteps(
+  files: Files,
+  shardFiles: ShardFile[],
+  shard: number,
+  shards: number,
+): Generator<void, ScanResult, void> {
+  const result: ScanResult = {
+    shard,
+    files: shardFiles,
+    end: -1,
+    endFile: 0,
+    endOffset: 0,
+    salt: 0,
+    safe: 0,
+    required: new Array<number>(shards).fill(0),
+    parts: [],
+    tornBytes: 0,
+    fileBytes: [],
+    unbegun: false,
+  };
+  for (const [index, file] of shardFiles.entries()) {
+    if (file.isBase && isRdbFile(files, file.path)) {
+      result.fileBytes[index] = 0;
+      yield* checkRdbFile(files, file.path);
+      continue;
+    }
+    const fd = files.open(file.path, OPEN.read);
+    try {
+      yield* new FileScan(files, fd, index, result, shards).steps();
+    } finally {
+      files.close(fd);
+    }
+  }
+  return result;
+}
+
+class FileScan {
+  private readonly window: ByteWindow;
+  private readonly file: ShardFile;
+  private readonly result: ScanResult;
+  private readonly shards: number;
+  private readonly index: number;
+  private readonly isLast: boolean;
+  /** May the end of this file be torn? */
+  private readonly mayBeTorn: boolean;
+  private salt = 0;
+  /** Position and offset after the last whole batch. */
+  private position = 0;
+  private offset = 0;
+  private sealed = false;
+
+  constructor(files: Files, fd: number, index: number, result: ScanResult, shards: number) {
+    this.window = new ByteWindow(files, fd);
+    this.file = result.files[index];
+    this.result = result;
+    this.shards = shards;
+    this.index = index;
+    this.isLast = index === result.files.length - 1;
+    this.mayBeTorn = index >= result.files.length - 2 && !this.file.isBase;
+  }
+
+  *steps(): Generator<void, void, void> {
+    const { result, file } = this;
+    result.fileBytes[this.index] = this.window.size;
+    this.firstLine();
+    if (this.isLast) result.salt = this.salt;
+    if (result.unbegun) {
+      // otherwise the file before this one ends at a tear
+      if (result.tornBytes === 0) this.endsHere();
+      return;
+    }
+    if (result.end >= 0 && !this.file.isBase && (result.tornBytes > 0 || this.position !== result.end)) {
+      this.drop();
+      return;
+    }
+    while (this.offset < this.window.size && this.batch()) yield;
+    if (file.isBase) {
+      if (!this.sealed) throw this.damage('the end of the base file is missing');
+      return;
+    }
+    result.end = this.position;
+    this.endsHere();
+  }
+
+  private endsHere(): void {
+    const { result } = this;
+    result.endFile = this.index;
+    result.endOffset = this.offset;
+    result.tornBytes = this.window.size - this.offset;
+  }
+
+  /** The file before this one lacks records. Ignores this one, unless a durable position shows that the records were on disk. */
+  private drop(): void {
+    const { result } = this;
+    const before = result.files[result.endFile];
+    if (this.position === result.end)
+      throw new DamageError(before.path, result.endOffset, 'bytes that belong to no batch');
+    if (this.position < result.end || !this.isLast || before.isBase)
+      throw this.damage(`it begins at position ${this.position}, the file before it ends at ${result.end}`);
+    const { safe } = this.behind(this.offset);
+    if (safe > result.end)
+      throw new DamageError(
+        before.path,
+        result.endOffset,
+        `it ends at position ${result.end}, but ${safe} was on stable storage`,
+      );
+  }
+
+  private firstLine(): void {
+    const { result, shards } = this;
+    if (this.isLast && !this.file.isBase && result.end >= 0 && this.isUnbegun()) {
+      result.unbegun = true;
+      this.position = result.end;
+      this.offset = 0;
+      return;
+    }
+    const outcome = parseFileLine(this.window.view(0, MAX_FILE_LINE_BYTES));
+    if ('problem' in outcome) throw this.damage(outcome.problem);
+    const { line, bytes } = outcome;
+    if (line.shard !== result.shard || line.shards !== shards)
+      throw this.damage(
+        `it belongs to shard ${line.shard} of ${line.shards}, expected shard ${result.shard} of ${shards}`,
+      );
+    if (!this.file.isBase && result.end < 0) result.safe = line.start;
+    this.salt = line.salt;
+    this.position = line.start;
+    this.offset = bytes;
+  }
+
+  /** Was the file named, but nothing of it written to disk, not even its first line? Then no record in it was durable. */
+  private isUnbegun(): boolean {
+    const { size } = this.window;
+    const head = this.window.view(0, Math.min(MAX_FILE_LINE_BYTES, size));
+    return head.every((byte) => byte === 0) || (size < MAX_FILE_LINE_BYTES && !head.includes('\n'));
+  }
+
+  /** Checks the batch at `offset`. Returns false at a torn tail. */
+  private batch(): boolean {
+    const header = parseHeader(this.window.view(this.offset, MAX_HEADER_BYTES), 0, MAX_HEADER_BYTES);
+    const problem = this.problemOf(header);
+    if (problem !== '') {
+      if (this.isTornTail()) return false;
+      throw this.damage(problem);
+    }
+    this.take(header!);
+    return true;
+  }
+
+  private problemOf(header: BatchHeader | null): string {
+    if (header === null) return 'there is no batch header';
+    if (header.shard !== this.result.shard) return `a batch of shard ${header.shard}`;
+    if (header.end - header.bytes !== this.position)
+      return `a batch from position ${header.end - header.bytes}, expected ${this.position}`;
+    if (!this.checks(this.offset, header)) return 'the checksum of a batch is wrong';
+    return '';
+  }
+
+  /** Is the batch at `offset` complete, with the right checksum? */
+  private checks(offset: number, header: BatchHeader): boolean {
+    if (offset + header.lineBytes + header.bytes > this.window.size) return false;
+    let crc = headerCrc(this.window.view(offset, header.fieldsBytes), 0, header.fieldsBytes, this.salt);
+    const end = offset + header.lineBytes + header.bytes;
+    for (let at = offset + header.lineBytes; at < end; ) {
+      const piece = this.window.view(at, end - at);
+      if (piece.length === 0) return false;
+      crc = crc32(piece, crc);
+      at += piece.length;
+    }
+    return crc === header.crc;
+  }
+
+  private take(header: BatchHeader): void {
+    const { result } = this;
+    const dataOffset = this.offset + header.lineBytes;
+    if (!this.file.isBase) {
+      if (header.safe > result.safe) this.raiseSafe(header.safe);
+      if (header.mark >= 0) this.takePart(dataOffset, header);
+    }
+    this.sealed = header.bytes === 0 && header.safe === header.end;
+    this.position = header.end;
+    this.offset = dataOffset + header.bytes;
+  }
+
+  private takePart(dataOffset: number, header: BatchHeader): void {
+    const ends = parseMarks(
+      this.window.view(dataOffset + header.mark, Math.min(MARK_BYTES, header.bytes - header.mark)),
+      this.position,
+    );
+    if (ends === null || ends.some((value, i) => (i & 1) === 0 && value >= this.shards))
+      throw this.damage('invalid mark lines of a transaction');
+    this.result.parts.push({ start: this.position, file: this.index, offset: this.offset, ends });
+  }
+
+  /** Transactions before a durable position are whole in every shard. Only how far they reach is kept. */
+  private raiseSafe(safe: number): void {
+    const { result } = this;
+    result.safe = safe;
+    let folded = 0;
+    while (folded < result.parts.length && result.parts[folded].start < safe) {
+      const { ends } = result.parts[folded++];
+      for (let i = 0; i < ends.length; i += 2)
+        result.required[ends[i]] = Math.max(result.required[ends[i]], ends[i + 1]);
+    }
+    if (folded > 0) result.parts.splice(0, folded);
+  }
+
+  /** The batch at `offset` is invalid: is it the torn end of the last write? */
+  private isTornTail(): boolean {
+    if (!this.mayBeTorn) return false;
+    const { firstValid, safe } = this.behind(this.offset + 1);
+    if (safe > this.position) return false;
+    return firstValid < 0 || this.hasLostSector(this.offset, firstValid);
+  }
+
+  /** Looks for valid batches from `offset` on. Returns where the first one is (-1: none), and the greatest durable position they record. */
+  private behind(offset: number): { firstValid: number; safe: number } {
+    let firstValid = -1;
+    let { safe } = this.result;
+    for (let at = this.nextWord(offset); at >= 0; at = this.nextWord(at + 1)) {
+      const header = parseHeader(this.window.view(at, MAX_HEADER_BYTES), 0, MAX_HEADER_BYTES);
+      if (header === null || header.shard !== this.result.shard || header.end - header.bytes < this.position) continue;
+      if (!this.checks(at, header)) continue;
+      if (firstValid < 0) firstValid = at;
+      safe = Math.max(safe, header.safe);
+      at += header.lineBytes + header.bytes - 1;
+    }
+    return { firstValid, safe };
+  }
+
+  /** Offset of the next header from `offset` on; -1: there is none. */
+  private nextWord(offset: number): number {
+    while (offset < this.window.size) {
+      const piece = this.window.view(offset, 64 * 1024);
+      const found = piece.indexOf(HEADER_WORD, 0, 'latin1');
+      if (found >= 0) return offset + found;
+      if (piece.length < HEADER_WORD.length) return -1;
+      offset += piece.length - HEADER_WORD.length + 1;
+    }
+    return -1;
+  }
+
+  private hasLostSector(from: number, to: number): boolean {
+    for (let at = Math.ceil(from / SECTOR_BYTES) * SECTOR_BYTES; at + SECTOR_BYTES <= to; at += SECTOR_BYTES)
+      if (this.window.view(at, SECTOR_BYTES).equals(ZEROS)) return true;
+    return false;
+  }
+
+  private damage(problem: string): DamageError {
+    return new DamageError(this.file.path, this.offset, problem);
+  }
+}

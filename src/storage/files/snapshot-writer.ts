@@ -1,0 +1,216 @@
+/**
+ * Writes the keys of shards as they were at the cut of a snapshot, while the server goes on. Walks each shard through its snapshot
+ * copy in slices of 50 µs under the latch, and passes the bytes on between them.
+ *
+ * Invariant 1: while the latch is held nothing is passed to the sink, and nothing waits.
+ * Invariant 2: entries that the walk returns, and all handles in them, belong to the snapshot and stay valid between slices.
+ */
+
+import type { CopyOnWriteStore } from '../../../native-free-shm/copy-on-write-store.ts';
+import { SnapshotView } from '../../../native-free-shm/copy-on-write-store.ts';
+import type { Latch } from '../../../native-free-shm/latch.ts';
+import { TableWalk } from '../../../native-free-shm/table-walk.ts';
+import { CLOCK_MASK, NO_DEADLINE } from '../keyspace/entry.ts';
+import type { Keyspace } from '../keyspace/keyspace.ts';
+import { RDB_OPCODE } from '../keyspace/rdb-types.ts';
+import { RdbValueWriter } from '../keyspace/rdb-value-writer.ts';
+import type { RdbOutput } from './rdb-output.ts';
+
+const SLICE_MS = 0.05;
+const SPIN_MICROS = 20;
+const ELEMENTS_PER_CLOCK_READ = 16;
+/** How many buckets of old bytes are freed under one hold of the latch. */
+const BUCKETS_PER_RELEASE = 32;
+/** Longer strings are written from shared memory without a copy. */
+const COPIED_BYTES = 64 * 1024;
+
+/** A shard at the cut. */
+export interface SnapshotShard {
+  keyspace: Keyspace;
+  latch: Latch;
+  snapshot: CopyOnWriteStore;
+  /** Table root of each database; 0: the database was empty. */
+  roots: readonly number[];
+  /** Number of keys with a deadline in each database. */
+  deadlines: readonly number[];
+}
+
+/** A file, or commands (restore-output.ts). */
+export interface SnapshotOutput extends Pick<RdbOutput, 'out' | 'selectDb' | 'flushIfLarge' | 'longString' | 'end'> {
+  beginEntry?(): void;
+}
+
+/** Decides how fast a snapshot is written. */
+export interface SnapshotPace {
+  steadyMs(): number;
+  /** Sleeps while a latch is busy. */
+  nap(): void;
+  /** Called between slices, without a latch, with the number of keys written. May sleep. Throws SnapshotStopped to end the snapshot. */
+  afterSlice(keys: number): void;
+  /** Is every key followed by a delay? Then a slice is one key. */
+  isSlow(): boolean;
+}
+
+/** The snapshot was ended on request. */
+export class SnapshotStopped extends Error {}
+
+/** How the usage bits of entries are saved (key-usage.ts). */
+export interface SavedUsage {
+  /** An LFU policy: the bits have a frequency, not a time. */
+  isFrequency: boolean;
+  /** Usage bits of a key that is used now. */
+  now: number;
+}
+
+/** Is the key buf[start, end) of database `db` left out? */
+type LeavesOut = (db: number, buf: Buffer, start: number, end: number) => boolean;
+
+/** Outcome of a slice. */
+const SLICE = { more: 0, done: 1, longString: 2 } as const;
+
+export class SnapshotWriter {
+  /** Keys written so far. */
+  keys = 0;
+  /** Memory that the snapshot copies of all shards took. */
+  keptBytes = 0;
+  /** The longest slice in ms. */
+  longestSliceMs = 0;
+  /** See RdbValueWriter. */
+  forStock = false;
+  private readonly output: SnapshotOutput;
+  private readonly pace: SnapshotPace;
+  private readonly leavesOut: LeavesOut;
+  private readonly usage: SavedUsage | null;
+  private shard!: SnapshotShard;
+  private db = 0;
+  private walk!: TableWalk;
+  private value!: RdbValueWriter;
+  /** Is a value half written? */
+  private inValue = false;
+
+  constructor(output: SnapshotOutput, pace: SnapshotPace, leavesOut: LeavesOut, usage: SavedUsage | null = null) {
+    this.output = output;
+    this.pace = pace;
+    this.leavesOut = leavesOut;
+    this.usage = usage;
+  }
+
+  /** Writes all databases of a shard. Releases its snapshot copy, also if the sink or the pace throws. */
+  writeShard(shard: SnapshotShard): void {
+    const { arena } = shard.keyspace;
+    const view = new SnapshotView(arena, shard.snapshot);
+    this.shard = shard;
+    this.walk = new TableWalk(view.another());
+    this.value = new RdbValueWriter(view.another(), this.output.out);
+    this.value.forStock = this.forStock;
+    try {
+      for (let db = 0; db < shard.roots.length; db++) if (shard.roots[db] !== 0) this.writeDatabase(db);
+    } finally {
+      this.value.unpinString(arena);
+      this.keptBytes += shard.snapshot.keptBytes();
+      releaseSnapshot(shard, this.pace);
+    }
+  }
+
+  private writeDatabase(db: number): void {
+    const { shard, walk, output, pace } = this;
+    this.db = db;
+    take(shard.latch, pace);
+    walk.start(shard.roots[db]);
+    shard.latch.release();
+    if (walk.count === 0) return;
+    output.selectDb(db, walk.count, shard.deadlines[db]);
+    for (;;) {
+      take(shard.latch, pace);
+      const begun = pace.steadyMs();
+      const outcome = this.slice(pace.isSlow() ? begun : begun + SLICE_MS);
+      shard.latch.release();
+      this.longestSliceMs = Math.max(this.longestSliceMs, pace.steadyMs() - begun);
+      pace.afterSlice(this.keys);
+      if (outcome === SLICE.longString) this.writeLongString();
+      output.flushIfLarge();
+      if (outcome === SLICE.done) return;
+    }
+  }
+
+  /** Writes entries until `endMs`, or until a long string has to be written without the latch. */
+  private slice(endMs: number): number {
+    const { walk, value, pace } = this;
+    let left = pace.isSlow() ? 1 : ELEMENTS_PER_CLOCK_READ;
+    for (;;) {
+      if (this.inValue) {
+        this.inValue = value.step(ELEMENTS_PER_CLOCK_READ);
+        left = 0;
+      } else {
+        const entry = walk.next();
+        if (entry === 0) return SLICE.done;
+        value.entry(entry);
+        left--;
+        if (!this.leavesOut(this.db, value.keyBuf, value.keyStart, value.keyEnd)) {
+          this.writeHead();
+          this.keys++;
+          if (value.isLongString(COPIED_BYTES)) {
+            value.pinString(this.shard.keyspace.arena, this.shard.snapshot);
+            return SLICE.longString;
+          }
+          value.begin();
+          this.inValue = true;
+        }
+      }
+      if (left > 0) continue;
+      if (pace.steadyMs() >= endMs) return SLICE.more;
+      left = ELEMENTS_PER_CLOCK_READ;
+    }
+  }
+
+  /** Writes deadline, usage, type and key of the entry. */
+  private writeHead(): void {
+    const { value } = this;
+    const { out } = this.output;
+    this.output.beginEntry?.();
+    if (value.deadline !== NO_DEADLINE) {
+      out.byte(RDB_OPCODE.expireTimeMs);
+      out.millis(value.deadline);
+    }
+    if (this.usage !== null) this.writeUsage(this.usage);
+    out.byte(value.rdbType());
+    out.string(value.keyBuf, value.keyStart, value.keyEnd);
+  }
+
+  private writeUsage({ isFrequency, now }: SavedUsage): void {
+    const { out } = this.output;
+    const { clock } = this.value;
+    if (isFrequency) {
+      out.byte(RDB_OPCODE.freq);
+      out.byte(clock & 255);
+    } else {
+      out.byte(RDB_OPCODE.idle);
+      out.length((now - clock) & CLOCK_MASK);
+    }
+  }
+
+  private writeLongString(): void {
+    const { value, output } = this;
+    output.longString(value.stringBuf.subarray(value.stringStart, value.stringEnd));
+    value.unpinString(this.shard.keyspace.arena);
+  }
+}
+
+function take(latch: Latch, pace: SnapshotPace): void {
+  while (!latch.acquireSpin(SPIN_MICROS)) pace.nap();
+}
+
+/** Ends the snapshot of a shard and frees the old bytes that it kept. */
+export function releaseSnapshot(
+  { latch, snapshot }: Pick<SnapshotShard, 'latch' | 'snapshot'>,
+  pace: SnapshotPace,
+): void {
+  take(latch, pace);
+  snapshot.end();
+  latch.release();
+  for (let more = true; more; ) {
+    take(latch, pace);
+    more = snapshot.clear(BUCKETS_PER_RELEASE);
+    latch.release();
+  }
+}

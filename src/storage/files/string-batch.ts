@@ -1,0 +1,107 @@
+/**
+ * Collects strings from a file and stores them in a shard together, after prefetching the memory that their
+ * look-ups need. The caller has the latch.
+ *
+ * Invariant 1: only offsets and integers are kept here. The bytes of keys and values must stay in the buffer until `put`.
+ */
+import type { HalfSipHash } from '../../../native-free-shm/half-siphash.ts';
+import { writeInteger } from '../../resp/numbers.ts';
+import type { Keyspace } from '../keyspace/keyspace.ts';
+import { Prefetcher } from '../keyspace/prefetcher.ts';
+
+const ENTRIES = 64;
+const KEY_START = 0;
+const KEY_END = 1;
+const VALUE_START = 2;
+const VALUE_END = 3;
+const HASH = 4;
+const WORDS = 5;
+const NUMBER_BYTES = 16;
+/** Space for entry headers, rounding and growth of the table. */
+const SLACK_BYTES = 1 << 20;
+
+export const PUT = { ok: 0, twice: 1, noRoom: 2 } as const;
+
+export class StringBatch {
+  private readonly ks: Keyspace;
+  private readonly hasher: HalfSipHash;
+  private readonly words = new Int32Array(ENTRIES * WORDS);
+  /** Texts of integer values. */
+  private readonly numbers = Buffer.alloc(ENTRIES * NUMBER_BYTES);
+  private readonly deadlines = new Float64Array(ENTRIES);
+  private readonly prefetcher = new Prefetcher(ENTRIES);
+  private bytes = 0;
+  private count = 0;
+
+  constructor(ks: Keyspace, hasher: HalfSipHash) {
+    this.ks = ks;
+    this.hasher = hasher;
+  }
+
+  /** Adds a string. Returns true if the batch is full; then `put` must follow. `deadline`: unix ms or NO_DEADLINE. */
+  add(keyStart: number, keyEnd: number, valueStart: number, valueEnd: number, deadline: number): boolean {
+    const { words, count } = this;
+    const at = count * WORDS;
+    words[at + KEY_START] = keyStart;
+    words[at + KEY_END] = keyEnd;
+    words[at + VALUE_START] = valueStart;
+    words[at + VALUE_END] = valueEnd;
+    this.deadlines[count] = deadline;
+    this.bytes += keyEnd - keyStart + valueEnd - valueStart;
+    this.count = count + 1;
+    return this.count === ENTRIES;
+  }
+
+  /** Like `add`, for an integer value. */
+  addNumber(keyStart: number, keyEnd: number, value: number, deadline: number): boolean {
+    const start = this.count * NUMBER_BYTES;
+    const end = writeInteger(this.numbers, start, value);
+    // a negative start is an offset in `numbers`
+    return this.add(keyStart, keyEnd, ~start, ~start + end - start, deadline);
+  }
+
+  get size(): number {
+    return this.count;
+  }
+
+  /** Stores all strings in database `db`, with `clock` as access clock, and empties the batch. Returns a PUT outcome. */
+  put(db: number, buf: Buffer, clock: number): number {
+    const { ks, count } = this;
+    if (count === 0) return PUT.ok;
+    this.lookAhead(db, buf);
+    const bytes = this.bytes + SLACK_BYTES + (ks.slots?.growthBytes(count) ?? 0);
+    const outcome = ks.reserve(bytes) ? this.link(db, buf, clock) : PUT.noRoom;
+    this.count = 0;
+    this.bytes = 0;
+    return outcome;
+  }
+
+  private lookAhead(db: number, buf: Buffer): void {
+    const { ks, words, prefetcher, hasher } = this;
+    const end = this.count * WORDS;
+    for (let at = 0; at < end; at += WORDS) {
+      const hash = hasher.hash(buf, words[at + KEY_START], words[at + KEY_END]);
+      words[at + HASH] = hash;
+      prefetcher.add(ks, db, hash);
+    }
+    prefetcher.run();
+  }
+
+  private link(db: number, buf: Buffer, clock: number): number {
+    const { ks, words, deadlines, numbers, count } = this;
+    ks.clock = clock;
+    for (let i = 0, at = 0; i < count; i++, at += WORDS) {
+      const keyStart = words[at + KEY_START];
+      const keyEnd = words[at + KEY_END];
+      const hash = words[at + HASH];
+      if (ks.find(db, hash, buf, keyStart, keyEnd) !== 0) return PUT.twice;
+      const start = words[at + VALUE_START];
+      const bytes = words[at + VALUE_END] - start;
+      const isNumber = start < 0;
+      const from = isNumber ? numbers : buf;
+      const valueStart = isNumber ? ~start : start;
+      ks.setString(db, hash, buf, keyStart, keyEnd, from, valueStart, valueStart + bytes, deadlines[i], 0);
+    }
+    return PUT.ok;
+  }
+}

@@ -1,0 +1,236 @@
+/**
+ * A group commit, or *round*: one pass that syncs the journals that need it and moves their durable positions.
+ *
+ *   capture the heads ─► write everything before them to the files ─► fsync ─► store the durable positions ─► ring waiting threads
+ *
+ * The journal thread runs rounds. Workers whose clients wait for a sync also do, while fsync is fast: then waking another thread takes
+ * longer than the fsync. One object per thread; GLOBAL.round is the lock.
+ *
+ * A round syncs the files of shards that have new records since their last sync, if
+ * - the policy is `always`, or
+ * - the policy is `everysec`, or a durability rule asks for syncs, and a second has passed, or
+ * - a thread has requested it (requestSyncOf), or
+ * - a transaction over several shards has written to the shard since, and some shard needs syncs at all.
+ *
+ * Invariant 1: no transaction is cut by the heads of a round. A shard that is left out has no transaction part since its last sync. So
+ *              after a loss of power, recovery finds a cut that includes all durable positions (rule "consistent cut").
+ * Invariant 2: durable positions move after all syncs of the round have succeeded.
+ * Invariant 3: after a failed fsync, no fsync is tried again and no durable position moves (rule "a failed fsync is final").
+ * Invariant 4: a round releases the lock first and takes the set of waiting threads afterwards. A thread that registers and then finds the
+ *              lock taken will be rung; if the lock is free, it must request a round (rule "register, then check again"). After a failed
+ *              fsync the waiting threads are rung at once, and find the error in the state.
+ */
+import type { Clock } from '../../env/clock.ts';
+import type { Files } from '../../env/files.ts';
+import { Journal } from './journal.ts';
+import { JournalControl } from './journal-control.ts';
+import { GLOBAL, type JournalMemory, JournalWords, POLICY, SYNC_STATISTIC } from './journal-memory.ts';
+import { SyncLanes } from './sync-lanes.ts';
+
+/** Longer syncs are counted as delayed. */
+const DELAYED_SYNC_MS = 2000;
+/** Workers leave rounds to the journal thread if syncs take longer, because their clients would wait. */
+const FAST_SYNC_MS = 1;
+
+export interface GroupCommitParts {
+  memory: JournalMemory;
+  files: Files;
+  clock: Clock;
+  /** Rings a thread that waits for a durable position. */
+  ring: (thread: number) => void;
+  /** Called after syncs under `always`, with their duration. */
+  syncedForAlways?: (ms: number) => void;
+}
+
+export class GroupCommit {
+  readonly control: JournalControl;
+  readonly journals: Journal[] = [];
+  readonly words: JournalWords[] = [];
+  private readonly parts: GroupCommitParts;
+  private readonly i32: Int32Array;
+  private readonly f64: Float64Array;
+  private readonly lanes: SyncLanes;
+  private readonly heads: Float64Array;
+  /** By shard: 1 if a thread has requested a sync of it in this round. */
+  private readonly requested: Uint8Array;
+  /** Number of the last round that this thread ran. */
+  private ownRound = 0;
+  private readonly bits = new BigInt64Array(1);
+  private readonly bitsAsFloat = new Float64Array(this.bits.buffer);
+
+  constructor(parts: GroupCommitParts) {
+    this.parts = parts;
+    const { memory } = parts;
+    this.i32 = new Int32Array(memory.control);
+    this.f64 = new Float64Array(memory.control);
+    this.control = new JournalControl(memory);
+    this.lanes = new SyncLanes(memory, parts.files);
+    this.heads = new Float64Array(memory.shards);
+    this.requested = new Uint8Array(memory.shards);
+    for (let shard = 0; shard < memory.shards; shard++) {
+      this.journals.push(new Journal(memory, shard, parts.files));
+      this.words.push(new JournalWords(memory, shard));
+    }
+  }
+
+  /**
+   * Waits for the lock, then runs a round. `due`: a second has passed. `all`: syncs every shard. False: it failed, see
+   * JournalControl.state.
+   */
+  run(due: boolean, all: boolean): boolean {
+    while (!this.take()) this.control.nap();
+    return this.finish(due, all);
+  }
+
+  /**
+   * For workers: runs a round on this thread if the last fsync was fast and no other thread runs one. The worker blocks meanwhile. If the
+   * disk becomes slow, that happens to one worker once.
+   */
+  runIfFast(): void {
+    const last = this.f64[GLOBAL.statistics + SYNC_STATISTIC.lastSyncMs];
+    if (last === 0 || last > FAST_SYNC_MS || this.control.state !== 0 || !this.take()) return;
+    this.finish(false, false);
+  }
+
+  ranLastRound(): boolean {
+    return this.ownRound === this.f64[GLOBAL.statistics + SYNC_STATISTIC.rounds];
+  }
+
+  /** Is a round running? It will ring all threads that have registered. */
+  isRunning(): boolean {
+    return Atomics.load(this.i32, GLOBAL.round) !== 0;
+  }
+
+  /** At the end of the server: marks the end of every file and syncs them. No thread appends any more. */
+  seal(): void {
+    while (!this.take()) this.control.nap();
+    const sealed: number[] = [];
+    for (let shard = 0; shard < this.journals.length; shard++)
+      if (this.journals[shard].batches() > 0 && this.journals[shard].seal()) sealed.push(shard);
+    this.sync(sealed);
+    Atomics.store(this.i32, GLOBAL.round, 0);
+  }
+
+  /** Wakes the lanes, which end if GLOBAL.stop is set. */
+  ringLanes(): void {
+    this.lanes.ringAll();
+  }
+
+  private take(): boolean {
+    return Atomics.compareExchange(this.i32, GLOBAL.round, 0, 1) === 0;
+  }
+
+  private finish(due: boolean, all: boolean): boolean {
+    const done = this.roundAlone(due, all);
+    Atomics.store(this.i32, GLOBAL.round, 0);
+    if (done) this.ringWaiters();
+    else this.control.ringJournalThread();
+    return done;
+  }
+
+  private roundAlone(due: boolean, all: boolean): boolean {
+    this.ownRound = ++this.f64[GLOBAL.statistics + SYNC_STATISTIC.rounds];
+    this.moveAges();
+    this.takeRequests();
+    this.control.captureHeads(this.heads);
+    for (let shard = 0; shard < this.journals.length; shard++) if (!this.drainToHead(shard)) return false;
+    const dirty: number[] = [];
+    const promised = this.promised();
+    for (let shard = 0; shard < this.journals.length; shard++)
+      if (this.needsSync(shard, due, all, promised)) dirty.push(shard);
+    if (!this.sync(dirty)) return false;
+    for (const shard of dirty) this.publish(shard);
+    return true;
+  }
+
+  /** Moves `unsyncedSince` to `syncingSince` *before* the heads are captured (journal.ts, Invariant 4). */
+  private moveAges(): void {
+    for (const { f64, i64, unsyncedSince, syncingSince } of this.words) {
+      if (f64[unsyncedSince] === 0) continue;
+      this.bits[0] = Atomics.exchange(i64, unsyncedSince, 0n);
+      if (f64[syncingSince] === 0) f64[syncingSince] = this.bitsAsFloat[0];
+    }
+  }
+
+  /** Later requests are for the next round. */
+  private takeRequests(): void {
+    for (let shard = 0; shard < this.words.length; shard++) {
+      const { i32, syncRequested } = this.words[shard];
+      this.requested[shard] = i32[syncRequested] === 0 ? 0 : Atomics.exchange(i32, syncRequested, 0);
+    }
+  }
+
+  /** Writes everything before the captured head to the file, or waits for the thread that is writing it. */
+  private drainToHead(shard: number): boolean {
+    const journal = this.journals[shard];
+    const words = this.words[shard];
+    while (journal.written() < this.heads[shard]) {
+      if (words.i32[words.fd] < 0) return true;
+      if (journal.drain()) continue;
+      if (words.i32[words.writeError] !== 0) return false;
+      this.control.nap();
+    }
+    return true;
+  }
+
+  private promised(): boolean {
+    if (this.i32[GLOBAL.rulesPromise] !== 0 || this.requested.includes(1)) return true;
+    for (const { i32, policy } of this.words) if (i32[policy] >= POLICY.everysec) return true;
+    return false;
+  }
+
+  private needsSync(shard: number, due: boolean, all: boolean, promised: boolean): boolean {
+    const words = this.words[shard];
+    const syncedTo = words.loadPosition(words.synced);
+    if (this.heads[shard] <= syncedTo) {
+      // an earlier round has captured the records whose age this is
+      words.f64[words.syncingSince] = 0;
+      return false;
+    }
+    if (words.i32[words.fd] < 0) return false;
+    if (all || this.requested[shard] !== 0) return true;
+    const policy = words.i32[words.policy];
+    const inSeconds = policy === POLICY.everysec || this.i32[GLOBAL.rulesPromise] !== 0;
+    if (policy === POLICY.always || (inSeconds && due)) return true;
+    return promised && words.loadPosition(words.lastPart) >= syncedTo;
+  }
+
+  /** Syncs the files of these shards. False: one failed, and no sync is tried again. */
+  private sync(shards: readonly number[]): boolean {
+    if (shards.length === 0) return true;
+    const { clock } = this.parts;
+    const begin = clock.steadyMs();
+    const failed = this.lanes.sync(shards.map((shard) => this.words[shard].i32[this.words[shard].fd]));
+    if (failed >= 0) {
+      this.control.reportSyncFailure(shards[failed], this.lanes.errno);
+      // threads that register later see the state
+      this.ringWaiters();
+      return false;
+    }
+    const took = clock.steadyMs() - begin;
+    const always = shards.some((shard) => this.words[shard].i32[this.words[shard].policy] === POLICY.always);
+    if (always) this.parts.syncedForAlways?.(took);
+    this.statistic(SYNC_STATISTIC.syncs, shards.length);
+    if (took > DELAYED_SYNC_MS) this.statistic(SYNC_STATISTIC.delayedSyncs, 1);
+    const at = GLOBAL.statistics;
+    this.f64[at + SYNC_STATISTIC.lastSyncMs] = took;
+    if (took > this.f64[at + SYNC_STATISTIC.longestSyncMs]) this.f64[at + SYNC_STATISTIC.longestSyncMs] = took;
+    return true;
+  }
+
+  private publish(shard: number): void {
+    const words = this.words[shard];
+    words.f64[words.syncingSince] = 0;
+    words.storePosition(words.synced, this.heads[shard]);
+    words.storePosition(words.durable, this.heads[shard]);
+  }
+
+  /** Wakes the threads that wait for a durable position. They read the positions and the state of the disk again. */
+  ringWaiters(): void {
+    this.control.ringWaiters(this.parts.ring);
+  }
+
+  private statistic(word: number, add: number): void {
+    this.f64[GLOBAL.statistics + word] += add;
+  }
+}

@@ -1,0 +1,283 @@
+/**
+ * All journals of the process, as one thread uses them: state of the disk, policies, requests for syncs, change of files. The words are in
+ * the global area of journal-memory.ts.
+ *
+ * Invariant 1: a thread that waits for a durable position registers *first* and reads the position *again* afterwards. A group commit
+ *              stores positions first and reads the waiting threads afterwards. So one of the two sees the other (rule "register, then
+ *              check again").
+ */
+import { Doorbell } from '../../../native-free-shm/doorbell.ts';
+import { closeQuietly, errnoOf, errnoText, type Files } from '../../env/files.ts';
+import type { Journal } from './journal.ts';
+import {
+  exclusively,
+  GLOBAL,
+  JOURNAL_STATE,
+  type JournalMemory,
+  JournalWords,
+  POLICY,
+  type Policy,
+  releaseWord,
+  SYNC_STATISTIC,
+} from './journal-memory.ts';
+
+/** A new file of a journal. */
+export interface RotatedFile {
+  fd: number;
+  salt: number;
+  fileBytes: number;
+}
+
+export class JournalControl {
+  readonly shards: number;
+  private readonly i32: Int32Array;
+  private readonly f64: Float64Array;
+  private readonly words: JournalWords[] = [];
+  /** Of the journal thread, or of the Raft thread. */
+  readonly bell: Doorbell;
+
+  constructor(memory: JournalMemory) {
+    this.shards = memory.shards;
+    for (let shard = 0; shard < memory.shards; shard++) this.words.push(new JournalWords(memory, shard));
+    this.i32 = new Int32Array(memory.control);
+    this.f64 = new Float64Array(memory.control);
+    this.bell = new Doorbell(this.i32, GLOBAL.bell);
+  }
+
+  /** Bits of JOURNAL_STATE; 0: no error. */
+  get state(): number {
+    return this.i32[GLOBAL.state];
+  }
+
+  /** The system's text for the error behind `state`. */
+  diskErrorText(): string {
+    const errno = this.i32[GLOBAL.errno];
+    return errno === 0 ? '' : errnoText(errno);
+  }
+
+  policy(shard: number): Policy {
+    const words = this.words[shard];
+    return words.i32[words.policy] as Policy;
+  }
+
+  /** Changes to or from `none` need the shard's latch, because an operation is either journalled or not (rule "decide under the latch"). */
+  setPolicy(shard: number, policy: Policy): void {
+    const words = this.words[shard];
+    Atomics.store(words.i32, words.policy, policy);
+  }
+
+  /**
+   * The next group commit rings this thread (0 … 63) at its end. The caller then calls `requestSync`, reads `Journal.durable()`
+   * *afterwards*, and registers again after each ring while it still waits.
+   */
+  register(thread: number): void {
+    Atomics.or(this.i32, GLOBAL.waiters + (thread >>> 5), 1 << (thread & 31));
+  }
+
+  /** Rings the threads that have registered, and forgets them. */
+  ringWaiters(ring: (thread: number) => void): void {
+    for (let word = 0; word < 2; word++) {
+      let set = Atomics.exchange(this.i32, GLOBAL.waiters + word, 0);
+      while (set !== 0) {
+        const bit = 31 - Math.clz32(set);
+        set &= ~(1 << bit);
+        ring(word * 32 + bit);
+      }
+    }
+  }
+
+  /**
+   * The next group commit syncs this shard, also with the policy `everysec` or `no`. Call it before requestSync (WAITAOF, keys with a
+   * durability rule).
+   */
+  requestSyncOf(shard: number): void {
+    const words = this.words[shard];
+    if (words.i32[words.syncRequested] === 0) Atomics.store(words.i32, words.syncRequested, 1);
+  }
+
+  /** `promise`: some durability rule has a policy that syncs. */
+  setRulesPromise(promise: boolean): void {
+    Atomics.store(this.i32, GLOBAL.rulesPromise, promise ? 1 : 0);
+  }
+
+  /**
+   * Makes all records durable, closes all files and sets the policies to `none`. The caller has all latches. False: a write or fsync
+   * failed, and nothing is closed.
+   */
+  closeJournals(journals: readonly Journal[], files: Files): boolean {
+    for (const journal of journals) {
+      while (journal.undrained()) {
+        if (journal.drain()) continue;
+        if (this.state !== 0) return false;
+        this.nap();
+      }
+    }
+    let closed = false;
+    exclusively(this.words, () => {
+      if (this.state !== 0 || !this.words.every((words, shard) => this.syncNow(words, shard, files))) return;
+      for (const words of this.words) closeJournal(words, files);
+      closed = true;
+    });
+    this.requestSync();
+    return closed;
+  }
+
+  /**
+   * Switches all journals to new files, from their heads on. The caller has all latches.
+   *
+   *   1. write published records to the old files; no fsync
+   *   2. `begin` creates a shard's new file for records from `position` on
+   *   3. `name` puts it into the shard's manifest
+   *
+   * If `name` fails for a shard, this shard and those after it keep their old files, so every manifest is correct. Durable positions do not
+   * move until the caller calls `endRotation`, when the old and new files and the manifests are on stable storage. Returns the heads, the
+   * old file descriptors, which the caller must sync, and how many shards have new files. Null: it failed and nothing has changed.
+   */
+  rotateJournals(
+    journals: readonly Journal[],
+    begin: (shard: number, position: number) => RotatedFile,
+    name: (shard: number) => void,
+  ): { heads: number[]; oldFds: number[]; rotated: number } | null {
+    for (const journal of journals) {
+      while (journal.undrained()) {
+        if (journal.drain()) continue;
+        if (this.state !== 0) return null;
+        this.nap();
+      }
+    }
+    while (Atomics.compareExchange(this.i32, GLOBAL.round, 0, 1) !== 0) this.nap();
+    if (this.state !== 0) {
+      releaseWord(this.i32, GLOBAL.round);
+      return null;
+    }
+    const heads = this.words.map((words) => words.loadHead());
+    const oldFds = this.words.map((words) => words.i32[words.fd]);
+    const made: RotatedFile[] = [];
+    let rotated = 0;
+    try {
+      for (const head of heads) made.push(begin(made.length, head));
+      for (; rotated < made.length; rotated++) name(rotated);
+    } catch {
+      // no space for a first line or a manifest: the first `rotated` shards have a new file
+      if (rotated === 0) {
+        releaseWord(this.i32, GLOBAL.round);
+        return null;
+      }
+    }
+    for (let shard = 0; shard < rotated; shard++) switchFile(this.words[shard], made[shard]);
+    return { heads, oldFds, rotated };
+  }
+
+  /**
+   * Ends what rotateJournals began. `heads`: everything before them is on stable storage, so they become the durable positions; they cut no
+   * transaction. Null: a sync failed and is already reported.
+   */
+  endRotation(heads: readonly number[] | null): void {
+    heads?.forEach((head, shard) => {
+      const words = this.words[shard];
+      words.storePosition(words.synced, head);
+      words.storePosition(words.durable, head);
+    });
+    releaseWord(this.i32, GLOBAL.round);
+    this.requestSync();
+  }
+
+  /** Syncs the file of a shard. The caller has its latch. False: that failed and is reported. Durable positions do not move. */
+  syncFile(shard: number, files: Files): boolean {
+    return this.state === 0 && this.syncNow(this.words[shard], shard, files);
+  }
+
+  private syncNow(words: JournalWords, shard: number, files: Files): boolean {
+    const fd = words.i32[words.fd];
+    if (fd < 0) return true;
+    try {
+      files.syncData(fd);
+      return true;
+    } catch (error) {
+      this.reportSyncFailure(shard, errnoOf(error));
+      return false;
+    }
+  }
+
+  /** From now on nothing is synced and writes are refused (rule "a failed fsync is final"). */
+  reportSyncFailure(shard: number, errno: number): void {
+    Atomics.store(this.i32, GLOBAL.errno, errno);
+    Atomics.store(this.i32, GLOBAL.brokenShard, shard);
+    Atomics.or(this.i32, GLOBAL.state, JOURNAL_STATE.syncFailed);
+  }
+
+  /** Wakes the journal thread for a group commit. */
+  requestSync(): void {
+    if (Atomics.exchange(this.i32, GLOBAL.syncWanted, 1) === 0) this.bell.ring();
+  }
+
+  /** All journals have new files with all data, so earlier errors no longer matter. The caller has all latches. */
+  clearErrors(): void {
+    Atomics.store(this.i32, GLOBAL.state, 0);
+    this.requestSync();
+  }
+
+  /** Wakes the journal thread, because a write has failed; with Raft, the Raft thread. */
+  ringJournalThread(): void {
+    this.bell.ring();
+  }
+
+  statistic(name: keyof typeof SYNC_STATISTIC): number {
+    return this.f64[GLOBAL.statistics + SYNC_STATISTIC[name]];
+  }
+
+  /** Total size of the files. */
+  fileBytes(): number {
+    let sum = 0;
+    for (const words of this.words) sum += words.f64[words.fileBytes];
+    return sum;
+  }
+
+  /** The journal thread writes and syncs everything and ends; then `stopped()` is true. No thread may append any more. */
+  stop(): void {
+    Atomics.store(this.i32, GLOBAL.stop, 1);
+    this.bell.ring();
+  }
+
+  stopped(): boolean {
+    return Atomics.load(this.i32, GLOBAL.stop) === 2;
+  }
+
+  /**
+   * Reads the heads of all shards at a moment when no transaction is published in part. Retries while one is being published, which takes
+   * less than a microsecond unless its thread is not running.
+   */
+  captureHeads(heads: Float64Array): void {
+    const { i32, words } = this;
+    for (let tries = 1; ; tries++) {
+      const ended = Atomics.load(i32, GLOBAL.txEnded);
+      if (Atomics.load(i32, GLOBAL.txBegun) === ended) {
+        for (let shard = 0; shard < words.length; shard++) heads[shard] = words[shard].loadHead();
+        if (Atomics.load(i32, GLOBAL.txBegun) === ended) return;
+      }
+      if ((tries & 63) === 0) this.nap();
+    }
+  }
+
+  /** Sleeps for 50 µs, while another thread finishes something short. */
+  nap(): void {
+    Atomics.wait(this.i32, GLOBAL.napping, 0, 0.05);
+  }
+}
+
+function switchFile(words: JournalWords, file: RotatedFile): void {
+  words.i32[words.db] = -1;
+  words.i32[words.fd] = file.fd;
+  words.i32[words.salt] = file.salt | 0;
+  words.f64[words.fileBytes] = file.fileBytes;
+}
+
+function closeJournal(words: JournalWords, files: Files): void {
+  const fd = words.i32[words.fd];
+  const head = words.loadHead();
+  words.storePosition(words.synced, head);
+  words.storePosition(words.durable, head);
+  words.i32[words.fd] = -1;
+  Atomics.store(words.i32, words.policy, POLICY.none);
+  if (fd >= 0) closeQuietly(files, fd);
+}

@@ -1,0 +1,372 @@
+/**
+ * Shared memory of all journals: words for control, and per shard a chain of blocks with the record bytes that are not in the file yet.
+ *
+ *   control   global words 4 KiB │ area of shard 0 │ area of shard 1 │ …
+ *   area      SHARD_BYTE: cache lines of 64 bytes, each written by one role │ ring of transaction parts │ block table │ free blocks
+ *   chain     segments of at most 1 GiB, divided into blocks; a block that was never used takes no memory
+ *
+ * A *position* counts the record bytes of a shard since the data set was created; it needs up to 53 bits. The byte at position p is in
+ * block table[floor(p / blockBytes) mod blocks], at offset p mod blockBytes, so every thread can find every byte.
+ *
+ *                     floor                       written              head      end
+ *   blocks  ───────────┬────────────────────────────┬───────────────────┬──────────┬──────────────
+ *           reusable   │ in the file, not reused    │ published         │ staged   │ free
+ *
+ * Invariant 1: durable ≤ synced ≤ written ≤ head. Each of them only grows while the journal is open.
+ * Invariant 2: all four are ends of operations, so no reader sees a part of a record or of an operation.
+ * Invariant 3: the blocks of [written, head) are neither reused nor changed.
+ * Invariant 4: the words of the appender and the chain are used only under the shard's latch. Exception: headLow.
+ * Invariant 5: head − written is less than 2^32, so the low 32 bits of the head (headLow) are enough for readers.
+ */
+
+import { type ChainWords, resetChain } from '../../../native-free-shm/block-chain.ts';
+import { sharedBytes } from '../../../native-free-shm/shared-bytes.ts';
+import { createChangeTables } from './change-table.ts';
+
+export const GLOBAL_BYTES = 4096;
+const DATA_OFFSET = 1024;
+
+/** Int32 words of the global area. */
+export const GLOBAL = {
+  /** Numbers of multi-shard transactions whose publication has begun and ended. Equal: no transaction is published in part. */
+  txBegun: 0,
+  txEnded: 16,
+  /** Numbers of transaction parts that were published, and that are in their files. Both overflow to negative numbers. */
+  partsPublished: 17,
+  partsWritten: 112,
+  /** Bits of JOURNAL_STATE: why writes are refused. */
+  state: 32,
+  /** The system's error number for `state`, and the shard in which it occurred. */
+  errno: 33,
+  brokenShard: 34,
+  /** 1: a thread has requested a group commit. */
+  syncWanted: 48,
+  /** 1: the journal thread must finish, 2: it has finished. */
+  stop: 49,
+  /** Threads that wait for a durable position, as two bit sets: 0 … 31 and 32 … 63. */
+  waiters: 64,
+  /** Always 0. Threads wait on it to sleep for a moment. */
+  napping: 50,
+  /** The lock of group commits, also taken to open and close journals. 0: free, 1: taken. */
+  round: 51,
+  /** 1: some durability rule has a policy that syncs, so keys of every shard may need it (rule "durability by key"). */
+  rulesPromise: 52,
+  /** Doorbell of the journal thread. */
+  bell: 80,
+  /** Float64 index of the statistics below. */
+  statistics: 96,
+  /** Number of sync lanes that run, and 1: a group commit could have used more (sync-lanes.ts). */
+  lanesRunning: 53,
+  lanesWanted: 54,
+  /** Words of the sync lanes. */
+  lanes: 256,
+} as const;
+export const LANE_WORDS = 32;
+export const MAX_LANES = 16;
+
+/** Float64 words from GLOBAL.statistics on. Written during group commits. */
+export const SYNC_STATISTIC = { rounds: 0, syncs: 1, lastSyncMs: 2, longestSyncMs: 3, delayedSyncs: 4 } as const;
+
+/** Bits of GLOBAL.state. */
+export const JOURNAL_STATE = {
+  /** A write to a journal file failed. The bytes stay in memory, and the journal thread tries again. */
+  writeFailed: 1,
+  /** An fsync failed. Writes are refused until all data is in new files (journal-renewal.ts), or until a restart. */
+  syncFailed: 2,
+} as const;
+
+/** When a journal is synced (appendfsync). `no`: when the kernel decides. `none`: the shard has no journal. */
+export const POLICY = { none: 0, no: 1, everysec: 2, always: 3 } as const;
+export type Policy = (typeof POLICY)[keyof typeof POLICY];
+
+/** Byte offsets in the area of a shard. */
+const SHARD_BYTE = {
+  // appender, under the latch
+  headLow: 0,
+  db: 4,
+  head: 8,
+  unsyncedSince: 16,
+  partHead: 24,
+  epoch: 28,
+  // chain, under the latch
+  floorBlock: 64,
+  topBlock: 72,
+  freeCount: 80,
+  freshCount: 84,
+  // writer of the file. `drain` is its lock: 0 free, 1 taken, 2 taken and a thread waits for it
+  drain: 128,
+  writtenLow: 132,
+  written: 136,
+  fileBytes: 144,
+  lastPart: 152,
+  batches: 160,
+  fd: 168,
+  salt: 172,
+  partTail: 176,
+  writeError: 180,
+  // group commit
+  durable: 192,
+  synced: 200,
+  syncingSince: 208,
+  // changes rarely
+  policy: 256,
+  // 1: the next group commit must sync this shard, also with the policy `everysec` or `no`
+  syncRequested: 320,
+} as const;
+
+/** Most transaction parts of a shard that are published and not in the file. */
+export const PART_RING = 4096;
+/** Float64 words of a part in the ring: its start, and the start of its mark lines. */
+export const PART_WORDS = 2;
+
+export interface JournalMemory {
+  control: SharedArrayBuffer;
+  chains: SharedArrayBuffer[][];
+  /** change-table.ts */
+  changes: SharedArrayBuffer;
+  shards: number;
+  blockBytes: number;
+  blocks: number;
+  backlogBytes: number;
+  /** Shard number of the first journal. 0, except for the private journals that write base files. */
+  firstShard: number;
+  /** Most sync lanes. */
+  lanes: number;
+  /** With Raft: the journals have no files. The Raft thread has the journal thread's doorbell, and takes the records into rounds. */
+  feedsRounds: boolean;
+  /** How slots are divided among the journals (createSlotMap). Each new data set must name it. */
+  isStriped: boolean;
+}
+
+export interface JournalMemoryOptions {
+  /** A power of two. */
+  blockBytes?: number;
+  /** Most record bytes of a shard in memory; a multiple of blockBytes. All records of an operation must fit. */
+  chainBytes?: number;
+  /** Writes to a shard wait while more bytes than this are not in its file. */
+  backlogBytes?: number;
+  firstShard?: number;
+  lanes?: number;
+  feedsRounds?: boolean;
+  isStriped?: boolean;
+}
+
+const SEGMENT_BYTES = 2 ** 30;
+
+/** Creates the memory of `shards` journals, all closed unless they feed rounds. The system commits it when it is used. */
+export function createJournalMemory(shards: number, options: JournalMemoryOptions = {}): JournalMemory {
+  const blockBytes = options.blockBytes ?? 256 * 1024;
+  const chainBytes = options.chainBytes ?? 4 * SEGMENT_BYTES - blockBytes;
+  const backlogBytes = options.backlogBytes ?? 64 * 1024 * 1024;
+  if ((blockBytes & (blockBytes - 1)) !== 0 || blockBytes < 64 || blockBytes > SEGMENT_BYTES)
+    throw new RangeError(`a journal block of ${blockBytes} bytes`);
+  if (chainBytes % blockBytes !== 0 || chainBytes >= 2 ** 32)
+    throw new RangeError(`a journal chain of ${chainBytes} bytes`);
+  const { firstShard = 0, lanes = 0, feedsRounds = false } = options;
+  if (lanes > MAX_LANES) throw new RangeError(`${lanes} sync lanes, at most ${MAX_LANES}`);
+  const blocks = chainBytes / blockBytes;
+  const chains: SharedArrayBuffer[][] = [];
+  for (let shard = 0; shard < shards; shard++) {
+    const segments: SharedArrayBuffer[] = [];
+    for (let at = 0; at < chainBytes; at += SEGMENT_BYTES)
+      segments.push(sharedBytes(Math.min(SEGMENT_BYTES, chainBytes - at)));
+    chains.push(segments);
+  }
+  const control = new SharedArrayBuffer(GLOBAL_BYTES + shards * areaBytes(blocks));
+  const changes = createChangeTables(shards);
+  const memory: JournalMemory = {
+    control,
+    chains,
+    changes,
+    shards,
+    blockBytes,
+    blocks,
+    backlogBytes,
+    firstShard,
+    lanes,
+    feedsRounds,
+    isStriped: options.isStriped === true,
+  };
+  for (let shard = 0; shard < shards; shard++) {
+    const words = new JournalWords(memory, shard);
+    words.i32[words.fd] = -1;
+    if (feedsRounds) setStart(memory, words, { position: 0, fd: -1, fileBytes: 0, salt: 0, policy: POLICY.always });
+  }
+  return memory;
+}
+
+function areaBytes(blocks: number): number {
+  return roundUp(DATA_OFFSET + PART_RING * PART_WORDS * 8 + blocks * 8, 4096);
+}
+
+function roundUp(value: number, to: number): number {
+  return Math.ceil(value / to) * to;
+}
+
+/** A thread's access to the area of one shard: three typed arrays, and the index of each word in its array. */
+export class JournalWords implements ChainWords {
+  readonly i32: Int32Array;
+  readonly f64: Float64Array;
+  readonly i64: BigInt64Array;
+  // Int32
+  readonly headLow: number;
+  readonly db: number;
+  readonly partHead: number;
+  readonly epoch: number;
+  readonly freeCount: number;
+  readonly freshCount: number;
+  readonly drain: number;
+  readonly writtenLow: number;
+  readonly fd: number;
+  readonly salt: number;
+  readonly partTail: number;
+  readonly writeError: number;
+  readonly policy: number;
+  readonly syncRequested: number;
+  readonly blockTable: number;
+  readonly freeBlocks: number;
+  // Float64
+  readonly head: number;
+  readonly unsyncedSince: number;
+  readonly floorBlock: number;
+  readonly topBlock: number;
+  readonly fileBytes: number;
+  readonly batches: number;
+  readonly syncingSince: number;
+  readonly parts: number;
+  // BigInt64
+  readonly written: number;
+  readonly lastPart: number;
+  readonly durable: number;
+  readonly synced: number;
+
+  constructor(memory: JournalMemory, shard: number) {
+    if (!(shard >= 0 && shard < memory.shards)) throw new RangeError(`no journal of shard ${shard}`);
+    this.i32 = new Int32Array(memory.control);
+    this.f64 = new Float64Array(memory.control);
+    this.i64 = new BigInt64Array(memory.control);
+    const base = GLOBAL_BYTES + shard * areaBytes(memory.blocks);
+    const word = (byte: number): number => (base + byte) / 4;
+    const long = (byte: number): number => (base + byte) / 8;
+    this.headLow = word(SHARD_BYTE.headLow);
+    this.db = word(SHARD_BYTE.db);
+    this.partHead = word(SHARD_BYTE.partHead);
+    this.epoch = word(SHARD_BYTE.epoch);
+    this.freeCount = word(SHARD_BYTE.freeCount);
+    this.freshCount = word(SHARD_BYTE.freshCount);
+    this.drain = word(SHARD_BYTE.drain);
+    this.writtenLow = word(SHARD_BYTE.writtenLow);
+    this.fd = word(SHARD_BYTE.fd);
+    this.salt = word(SHARD_BYTE.salt);
+    this.partTail = word(SHARD_BYTE.partTail);
+    this.writeError = word(SHARD_BYTE.writeError);
+    this.policy = word(SHARD_BYTE.policy);
+    this.syncRequested = word(SHARD_BYTE.syncRequested);
+    this.blockTable = word(DATA_OFFSET + PART_RING * PART_WORDS * 8);
+    this.freeBlocks = this.blockTable + memory.blocks;
+    this.head = long(SHARD_BYTE.head);
+    this.unsyncedSince = long(SHARD_BYTE.unsyncedSince);
+    this.floorBlock = long(SHARD_BYTE.floorBlock);
+    this.topBlock = long(SHARD_BYTE.topBlock);
+    this.fileBytes = long(SHARD_BYTE.fileBytes);
+    this.batches = long(SHARD_BYTE.batches);
+    this.syncingSince = long(SHARD_BYTE.syncingSince);
+    this.parts = long(DATA_OFFSET);
+    this.written = long(SHARD_BYTE.written);
+    this.lastPart = long(SHARD_BYTE.lastPart);
+    this.durable = long(SHARD_BYTE.durable);
+    this.synced = long(SHARD_BYTE.synced);
+  }
+
+  /** Reads a position that another thread may change. Everything that was written before the position was stored is visible. */
+  loadPosition(index: number): number {
+    return Number(Atomics.load(this.i64, index));
+  }
+
+  storePosition(index: number, position: number): void {
+    Atomics.store(this.i64, index, BigInt(position));
+  }
+
+  storeWritten(position: number): void {
+    this.storePosition(this.written, position);
+    Atomics.store(this.i32, this.writtenLow, position | 0);
+  }
+
+  storeDurable(position: number): void {
+    this.storePosition(this.synced, position);
+    this.storePosition(this.durable, position);
+  }
+
+  /**
+   * The head, for threads without the latch. All bytes before it are visible to the caller. `written` is loaded first: the head is never
+   * less, so its low 32 bits are enough to compute it (Invariant 5).
+   */
+  loadHead(): number {
+    const written = this.loadPosition(this.written);
+    return written + ((Atomics.load(this.i32, this.headLow) - (written | 0)) >>> 0);
+  }
+}
+
+/** The state of a journal when it is opened. */
+export interface JournalStart {
+  /** Position of the next record byte. Everything before it is durable. */
+  position: number;
+  /** File descriptor, and bytes in the file: the next batch is written behind them. */
+  fd: number;
+  fileBytes: number;
+  /** Salt of the file's checksums. */
+  salt: number;
+  policy: Policy;
+}
+
+/** Runs `change` while no thread syncs any journal or writes these. Blocks until that is the case, at most for an fsync. */
+export function exclusively(shards: readonly JournalWords[], change: () => void): void {
+  const { i32 } = shards[0];
+  const words = [GLOBAL.round as number, ...shards.map(({ drain }) => drain)];
+  for (const word of words)
+    while (Atomics.compareExchange(i32, word, 0, 1) !== 0) {
+      Atomics.wait(i32, GLOBAL.napping, 0, 0.05);
+    }
+  try {
+    change();
+  } finally {
+    for (const word of words) releaseWord(i32, word);
+  }
+}
+
+/** Releases `drain` or GLOBAL.round, and wakes threads that wait for it (Journal.whenDrainFree). */
+export function releaseWord(i32: Int32Array, word: number): void {
+  if (Atomics.exchange(i32, word, 0) === 2) Atomics.notify(i32, word);
+}
+
+/**
+ * Opens the journal of a shard, before other threads use it, or under the shard's latch when all its records are written. If the journal
+ * was open before, the new position must not be less than its head, because waiting replies and the change table have positions.
+ */
+export function openJournal(memory: JournalMemory, shard: number, start: JournalStart): void {
+  const words = new JournalWords(memory, shard);
+  exclusively([words], () => setStart(memory, words, start));
+}
+
+function setStart(memory: JournalMemory, words: JournalWords, start: JournalStart): void {
+  const { i32, f64 } = words;
+  i32[words.db] = -1;
+  f64[words.head] = start.position;
+  f64[words.unsyncedSince] = 0;
+  f64[words.syncingSince] = 0;
+  Atomics.add(i32, GLOBAL.partsWritten, i32[words.partHead] - i32[words.partTail]);
+  i32[words.partTail] = i32[words.partHead];
+  i32[words.epoch]++;
+  resetChain(words, memory, start.position);
+  i32[words.fd] = start.fd;
+  i32[words.salt] = start.salt | 0;
+  i32[words.writeError] = 0;
+  f64[words.fileBytes] = start.fileBytes;
+  i32[words.policy] = start.policy;
+  words.storePosition(words.lastPart, -1);
+  words.storePosition(words.synced, start.position);
+  words.storePosition(words.durable, start.position);
+  words.storePosition(words.written, start.position);
+  Atomics.store(i32, words.writtenLow, start.position | 0);
+  Atomics.store(i32, words.headLow, start.position | 0);
+}

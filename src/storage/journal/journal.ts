@@ -1,0 +1,296 @@
+/**
+ * The journal of one shard, as one thread uses it. Picture of the memory: journal-memory.ts.
+ *
+ *   with the shard's latch   begin ─► command, arg … or verbatim ─► publish        appends the records of an operation
+ *   without latches          drain                                                 writes published records to the file
+ *
+ * Until `publish`, records are behind the head, where no reader looks. After a failure the next `begin` overwrites them.
+ *
+ * Invariant 1: begin, append and publish neither wait nor call the system (rule "nothing fails under a latch").
+ * Invariant 2: publish stores the low word of the head with Atomics.store after all bytes of the records. Readers load it atomically
+ *              (JournalWords.loadHead) and see every byte before the head.
+ * Invariant 3: the parts of a transaction over several shards are published between one `txBegun` and one `txEnded`, after all bytes of all
+ *              parts are written. Heads that are read between equal counters cut no transaction (rule "consistent cut").
+ * Invariant 4: after a publication, `unsyncedSince` is not 0 until a group commit reads the heads. That clears the word *before* it reads
+ *              the heads; publish reads the word *after* it has stored the head. So one of the two sees the other.
+ */
+import { errnoText, type Files } from '../../env/files.ts';
+import { ChangeTable } from './change-table.ts';
+import { JournalDrain } from './journal-drain.ts';
+import {
+  GLOBAL,
+  type JournalMemory,
+  JournalWords,
+  PART_RING,
+  PART_WORDS,
+  POLICY,
+  type Policy,
+} from './journal-memory.ts';
+import { RecordLog } from './record-log.ts';
+
+/** Share of the chain that a transaction may fill. The rest is for records that are longer than estimated. */
+const TRANSACTION_SHARE = 0.75;
+/** Redis reads lines that begin with # into 1024 bytes. */
+export const MAX_LINE_BYTES = 1000;
+/** Writes wait while the ring of parts has fewer free places. Each running operation adds at most one. */
+const PART_SLACK = 128;
+/** With everysec, writes wait while the oldest unsynced record is older. */
+export const MAX_UNSYNCED_MS = 2000;
+
+const MARK_WORD = '#SKEIN-TX ';
+
+export class Journal extends RecordLog {
+  readonly shard: number;
+  readonly changes: ChangeTable;
+  /** A round is atomic and may begin at any operation. So operations need neither MULTI nor marks, and begin and end in database 0. */
+  readonly feedsRounds: boolean;
+  private readonly words: JournalWords;
+  private readonly i32: Int32Array;
+  private readonly f64: Float64Array;
+  /** Size of the chain. */
+  private readonly roomBytes: number;
+  private readonly backlogBytes: number;
+  private readonly drainer: JournalDrain;
+  private epoch = -1;
+  /** The monotonic time of the operation whose records are appended. */
+  private nowMs = 0;
+
+  /** `files` is what drain() writes with. */
+  constructor(memory: JournalMemory, shard: number, files: Files) {
+    const words = new JournalWords(memory, shard);
+    super(memory.chains[shard], memory, words);
+    this.shard = memory.firstShard + shard;
+    this.changes = new ChangeTable(memory.changes, shard);
+    this.feedsRounds = memory.feedsRounds;
+    this.words = words;
+    this.i32 = words.i32;
+    this.f64 = words.f64;
+    this.roomBytes = memory.blocks * memory.blockBytes;
+    this.backlogBytes = memory.backlogBytes;
+    this.drainer = new JournalDrain(memory, words, shard, files);
+  }
+
+  protected override keptFrom(): number {
+    return this.written();
+  }
+
+  /** False with the policy `none` and with appendonly off. */
+  get enabled(): boolean {
+    return this.i32[this.words.policy] !== POLICY.none;
+  }
+
+  get policy(): Policy {
+    return this.i32[this.words.policy] as Policy;
+  }
+
+  // ---- under the latch -------------------------------------------------------------------------------------------
+
+  /** Starts the records of an operation. `nowMs` is its monotonic time. */
+  begin(nowMs: number): void {
+    const { f64, i32, words } = this;
+    const head = f64[words.head];
+    if (head !== this.end() || i32[words.epoch] !== this.epoch) {
+      this.epoch = i32[words.epoch];
+      this.moveTo(head);
+    }
+    this.beginRecords(this.feedsRounds ? 0 : i32[words.db]);
+    this.nowMs = nowMs;
+  }
+
+  /** As `head`, without atomic operations. */
+  latchedHead(): number {
+    return this.f64[this.words.head];
+  }
+
+  /** Makes all appended records visible at once. */
+  publish(): void {
+    this.endRecords();
+    if (this.feedsRounds && this.db !== 0) this.select(0);
+    const { f64, i32, words } = this;
+    const head = this.end();
+    if (head === f64[words.head]) return;
+    f64[words.head] = head;
+    i32[words.db] = this.db;
+    Atomics.store(i32, words.headLow, head | 0);
+    if (f64[words.unsyncedSince] === 0) f64[words.unsyncedSince] = this.nowMs;
+  }
+
+  /**
+   * With Raft, while no rounds are cut: no round gets the records so far, and no reply waits for them. The head moves, so that every key
+   * counts as changed: applied rounds do not pass through the change table.
+   */
+  skipRecords(): void {
+    this.begin(this.nowMs);
+    this.select(0);
+    this.words.storeDurable(this.end());
+    this.publish();
+    this.words.storeWritten(this.end());
+  }
+
+  /**
+   * True: writes have to wait, because too many bytes or transaction parts are not in the file. Exact only under the latch. A running
+   * operation may exceed the limit.
+   */
+  backlogFull(): boolean {
+    const { i32, words } = this;
+    if ((i32[words.headLow] - i32[words.writtenLow]) >>> 0 > this.backlogBytes) return true;
+    return ((i32[words.partHead] - i32[words.partTail]) | 0) > PART_RING - PART_SLACK;
+  }
+
+  /** True: with everysec, the oldest unsynced record is too old, because the disk is slow. `nowMs` is monotonic. */
+  syncLate(nowMs: number): boolean {
+    const { f64, words } = this;
+    if (this.i32[words.policy] !== POLICY.everysec) return false;
+    const syncing = f64[words.syncingSince];
+    const since = syncing !== 0 ? syncing : f64[words.unsyncedSince];
+    return since !== 0 && nowMs - since > MAX_UNSYNCED_MS;
+  }
+
+  /**
+   * Before the first change of a command: do records of `bytes` bytes fit? A transaction leaves a quarter of the chain free, because its
+   * commands estimate by the length of their arguments, and their records may be longer (RENAME, SUNIONSTORE …).
+   */
+  reserve(bytes: number, inTransaction = false): boolean {
+    const { i32, words } = this;
+    const used = (i32[words.headLow] - i32[words.writtenLow]) >>> 0;
+    return used + bytes + 2 * this.blockBytes <= (inTransaction ? this.roomBytes * TRANSACTION_SHARE : this.roomBytes);
+  }
+
+  // ---- without the latch -----------------------------------------------------------------------------------------
+
+  /** Are there published records that are not in the file? */
+  undrained(): boolean {
+    return this.i32[this.words.headLow] !== this.i32[this.words.writtenLow];
+  }
+
+  /** Has a write of published records failed? */
+  isRefused(): boolean {
+    return this.i32[this.words.writeError] !== 0 && this.enabled && this.undrained();
+  }
+
+  /**
+   * Writes published records to the file (page cache). False: another thread is writing, or a write failed. Then call it again in the next
+   * iteration of the event loop. `written()` returns how far it came; JournalControl.state tells whether the disk has failed.
+   */
+  drain(): boolean {
+    return this.feedsRounds ? this.drainer.requestRound() : this.drainer.drain();
+  }
+
+  /** After drain() returned false: resolves when the other thread has finished. Null: it has finished already. */
+  whenDrainFree(): Promise<unknown> | null {
+    const { i32, words } = this;
+    if (Atomics.load(i32, words.drain) === 0 || Atomics.compareExchange(i32, words.drain, 1, 2) === 0) return null;
+    const wait = Atomics.waitAsync(i32, words.drain, 2);
+    return wait.async ? wait.value : null;
+  }
+
+  /**
+   * True: some transaction over several shards is published, but not in all its files. The number of written parts is read first, so a
+   * transaction that is published between the two reads cannot be missed.
+   */
+  partsUndrained(): boolean {
+    const written = Atomics.load(this.i32, GLOBAL.partsWritten);
+    return Atomics.load(this.i32, GLOBAL.partsPublished) !== written;
+  }
+
+  /** For the journal thread: as `drain`, but also tries again after a failed write. */
+  retryDrain(): boolean {
+    return this.drainer.drain(true);
+  }
+
+  /** Appends an empty batch with the durable position. With it, recovery can tell damage of the last batch from a torn tail. */
+  seal(): boolean {
+    return this.drainer.seal(this.durable());
+  }
+
+  /** The same with a given durable position, for files that are synced before they are used. */
+  sealAs(durable: number): boolean {
+    return this.drainer.seal(durable);
+  }
+
+  /** The system's text for the error of the last write; '' if it succeeded. */
+  writeErrorText(): string {
+    const errno = this.i32[this.words.writeError];
+    return errno === 0 ? '' : errnoText(errno);
+  }
+
+  head(): number {
+    return this.words.loadHead();
+  }
+
+  written(): number {
+    return this.words.loadPosition(this.words.written);
+  }
+
+  durable(): number {
+    return this.words.loadPosition(this.words.durable);
+  }
+
+  fileBytes(): number {
+    return this.f64[this.words.fileBytes];
+  }
+
+  /** Number of batches written since the start. */
+  batches(): number {
+    return this.f64[this.words.batches];
+  }
+
+  // ---- transactions over several shards ----------------------------------------------------------------------------------
+
+  /** For publishTransaction: writes the mark lines of this part behind its records. `parts`: ` <shard>:<end>` of every part. */
+  writeMarks(parts: readonly string[]): void {
+    const { f64, i32, words } = this;
+    const start = f64[words.head];
+    const markStart = this.end();
+    const lineStart = MARK_WORD + start;
+    let line = lineStart;
+    for (const part of parts) {
+      if (line.length + part.length + 2 > MAX_LINE_BYTES) {
+        this.rawText(line + '\r\n');
+        line = lineStart;
+      }
+      line += part;
+    }
+    this.rawText(line + '\r\n');
+    const ring = i32[words.partHead];
+    if (((ring - i32[words.partTail]) | 0) >= PART_RING)
+      throw new Error(`too many undrained transactions in shard ${this.shard}`);
+    const at = words.parts + (ring & (PART_RING - 1)) * PART_WORDS;
+    f64[at] = start;
+    f64[at + 1] = markStart;
+    Atomics.store(i32, words.partHead, (ring + 1) | 0);
+  }
+
+  /** For publishTransaction: ends the part. Returns the position behind its records. */
+  closePart(): number {
+    this.transactionClose();
+    return this.end();
+  }
+
+  /** For publishTransaction: increases a counter of the process. */
+  increase(counter: typeof GLOBAL.txBegun | typeof GLOBAL.txEnded | typeof GLOBAL.partsPublished, by = 1): void {
+    Atomics.add(this.i32, counter, by);
+  }
+
+  private rawText(text: string): void {
+    this.append(Buffer.from(text, 'latin1'), 0, text.length);
+  }
+}
+
+/**
+ * Publishes the records in the first `count` journals as one transaction: recovery finds all of them or none. The caller has all latches.
+ */
+export function publishTransaction(journals: readonly Journal[], count = journals.length): void {
+  if (count === 1) journals[0].publish();
+  if (count <= 1) return;
+  const hasMarks = !journals[0].feedsRounds;
+  if (hasMarks) {
+    const parts: string[] = [];
+    for (let i = 0; i < count; i++) parts.push(` ${journals[i].shard}:${journals[i].closePart()}`);
+    for (let i = 0; i < count; i++) journals[i].writeMarks(parts);
+  }
+  journals[0].increase(GLOBAL.txBegun);
+  if (hasMarks) journals[0].increase(GLOBAL.partsPublished, count);
+  for (let i = 0; i < count; i++) journals[i].publish();
+  journals[0].increase(GLOBAL.txEnded);
+}

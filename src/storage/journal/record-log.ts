@@ -1,0 +1,137 @@
+/**
+ * Writes records as RESP commands into a log in shared memory. Adds SELECT when the database changes, and MULTI … EXEC around the records
+ * of an operation with several commands.
+ *
+ * Invariant 1: only whole records are published; `endRecords` throws if arguments are missing.
+ */
+import { ChainAppender } from '../../../native-free-shm/block-chain.ts';
+import { writeDecimal } from './decimal.ts';
+
+const CR = 13;
+const LF = 10;
+const DOLLAR = 36;
+const STAR = 42;
+/** Longest `*<n>\r\n` or `$<n>\r\n`. */
+const MARKER_BYTES = 24;
+const MULTI = Buffer.from('*1\r\n$5\r\nMULTI\r\n');
+const EXEC = Buffer.from('*1\r\n$4\r\nEXEC\r\n');
+const LINE_END = Buffer.from('\r\n');
+
+export abstract class RecordLog extends ChainAppender {
+  /** The database of the last record; -1: the next one begins with SELECT. */
+  protected db = -1;
+  /** MULTI is written, EXEC is not. */
+  private open = false;
+  private missingArgs = 0;
+  private readonly scratch = Buffer.alloc(64);
+
+  /** `db`: the database of the last record. */
+  protected beginRecords(db: number): void {
+    this.db = db;
+    this.open = false;
+    this.missingArgs = 0;
+  }
+
+  protected endRecords(): void {
+    if (this.open) this.transactionClose();
+    if (this.missingArgs !== 0) throw new Error(`a record lacks ${this.missingArgs} arguments`);
+  }
+
+  /** Copies a whole RESP frame of a client as a record for database `db`. */
+  verbatim(db: number, buf: Buffer, start: number, end: number): void {
+    if (db !== this.db) this.select(db);
+    this.append(buf, start, end);
+  }
+
+  /** Starts a record for database `db`. Exactly `argc` calls of arg… must follow. */
+  command(db: number, argc: number): void {
+    if (this.missingArgs !== 0) throw new Error(`a record lacks ${this.missingArgs} arguments`);
+    if (db !== this.db) this.select(db);
+    this.missingArgs = argc;
+    this.marker(STAR, argc);
+  }
+
+  arg(buf: Buffer, start: number, end: number): void {
+    this.missingArgs--;
+    this.marker(DOLLAR, end - start);
+    this.append(buf, start, end);
+    this.lineEnd();
+  }
+
+  argText(latin1: string): void {
+    const length = latin1.length;
+    this.missingArgs--;
+    this.marker(DOLLAR, length);
+    if (length <= this.limit - this.offset) {
+      const bytes = this.bytes;
+      const at = this.offset;
+      for (let i = 0; i < length; i++) bytes[at + i] = latin1.charCodeAt(i);
+      this.offset = at + length;
+    } else {
+      this.append(Buffer.from(latin1, 'latin1'), 0, length);
+    }
+    this.lineEnd();
+  }
+
+  /** A whole number within ±2^53. */
+  argNumber(n: number): void {
+    this.argText(String(n));
+  }
+
+  argBig(n: bigint): void {
+    this.argText(n.toString());
+  }
+
+  /** Writes MULTI, before the first record of the operation. */
+  transactionOpen(): void {
+    if (this.open) throw new Error('a transaction is open already');
+    this.append(MULTI, 0, MULTI.length);
+    this.open = true;
+  }
+
+  /** Writes EXEC, if MULTI was written. */
+  transactionClose(): void {
+    if (!this.open) return;
+    this.append(EXEC, 0, EXEC.length);
+    this.open = false;
+  }
+
+  protected select(db: number): void {
+    const missing = this.missingArgs;
+    this.marker(STAR, 2);
+    this.argText('SELECT');
+    this.argNumber(db);
+    this.missingArgs = missing;
+    this.db = db;
+  }
+
+  private marker(kind: number, n: number): void {
+    if (this.limit - this.offset < MARKER_BYTES) {
+      const scratch = this.scratch;
+      scratch[0] = kind;
+      const end = writeDecimal(scratch, 1, n);
+      scratch[end] = CR;
+      scratch[end + 1] = LF;
+      this.append(scratch, 0, end + 2);
+      return;
+    }
+    const bytes = this.bytes;
+    let at = this.offset;
+    bytes[at++] = kind;
+    if (n < 10) bytes[at++] = 48 + n;
+    else at = writeDecimal(bytes, at, n);
+    bytes[at] = CR;
+    bytes[at + 1] = LF;
+    this.offset = at + 2;
+  }
+
+  private lineEnd(): void {
+    if (this.limit - this.offset < 2) {
+      this.append(LINE_END, 0, 2);
+      return;
+    }
+    this.bytes[this.offset] = CR;
+    this.bytes[this.offset + 1] = LF;
+    this.offset += 2;
+  }
+}

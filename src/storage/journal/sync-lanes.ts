@@ -1,0 +1,123 @@
+/**
+ * Syncs several files at the same time. The thread that runs the group commit syncs one file itself and gives the others to lanes: threads
+ * that only call fsync. (libuv's threads would also do, but there an fsync waits behind other work.) Without lanes, the files are synced
+ * one after the other. The acceptor starts the lanes when a group commit could use them for the first time, because many servers never need
+ * them.
+ *
+ *   words of a lane   doorbell (16) │ task: 0 none, 1 + file descriptor │ result: 0 running, 1 done, < 0 error number
+ *
+ * Invariant 1: a lane has one task at a time. The next one is given after the result was read, by the thread that has GLOBAL.round.
+ * Invariant 2: `sync` returns when all syncs that it has started are finished, even if one has failed.
+ */
+import { Doorbell } from '../../../native-free-shm/doorbell.ts';
+import { errnoOf, type Files } from '../../env/files.ts';
+import { GLOBAL, type JournalMemory, LANE_WORDS } from './journal-memory.ts';
+
+const TASK = 16;
+const RESULT = 17;
+const DONE = 1;
+/** A sleeping lane reads GLOBAL.stop at this interval, even if it is not rung. */
+const LANE_SLEEP_MS = 60_000;
+
+export class SyncLanes {
+  private readonly i32: Int32Array;
+  private readonly files: Files;
+  private readonly bells: Doorbell[] = [];
+  /** Error number of the last failed sync. */
+  errno = 0;
+
+  constructor(memory: JournalMemory, files: Files) {
+    this.i32 = new Int32Array(memory.control);
+    this.files = files;
+    for (let lane = 0; lane < memory.lanes; lane++) this.bells.push(new Doorbell(this.i32, laneAt(lane)));
+  }
+
+  /** Syncs all files. Returns -1, or the index of a file whose sync failed; `errno` has its error number. */
+  sync(fds: readonly number[]): number {
+    let failed = -1;
+    for (let next = 0; next < fds.length; ) {
+      const first = next++;
+      const left = fds.length - next;
+      const assigned = left === 0 ? 0 : Math.min(this.running(), left);
+      for (let lane = 0; lane < assigned; lane++) this.assign(lane, fds[next + lane]);
+      const own = syncOne(this.files, fds[first]);
+      if (own < 0) failed = this.fail(first, own);
+      for (let lane = 0; lane < assigned; lane++) {
+        const result = this.await(lane);
+        if (result < 0) failed = this.fail(next + lane, result);
+      }
+      if (failed >= 0) return failed;
+      next += assigned;
+    }
+    return failed;
+  }
+
+  /** Number of lanes that run. Requests lanes if none do. */
+  private running(): number {
+    const running = Atomics.load(this.i32, GLOBAL.lanesRunning);
+    if (running < this.bells.length) Atomics.store(this.i32, GLOBAL.lanesWanted, 1);
+    return running;
+  }
+
+  /** Wakes the lanes, which end if GLOBAL.stop is set. */
+  ringAll(): void {
+    for (const bell of this.bells) bell.ring();
+  }
+
+  private fail(index: number, errno: number): number {
+    this.errno = errno;
+    return index;
+  }
+
+  private assign(lane: number, fd: number): void {
+    const at = laneAt(lane);
+    Atomics.store(this.i32, at + RESULT, 0);
+    Atomics.store(this.i32, at + TASK, 1 + fd);
+    this.bells[lane].ring();
+  }
+
+  private await(lane: number): number {
+    const at = laneAt(lane) + RESULT;
+    for (;;) {
+      const result = Atomics.load(this.i32, at);
+      if (result !== 0) return result;
+      Atomics.wait(this.i32, at, 0);
+    }
+  }
+}
+
+function laneAt(lane: number): number {
+  return GLOBAL.lanes + lane * LANE_WORDS;
+}
+
+/** DONE or an error number. */
+function syncOne(files: Files, fd: number): number {
+  try {
+    files.syncData(fd);
+    return DONE;
+  } catch (error) {
+    return errnoOf(error);
+  }
+}
+
+/** True: a group commit could have used lanes, and none run. The caller must start them all, because from now on they get tasks. */
+export function takeLaneRequest(memory: JournalMemory): boolean {
+  const i32 = new Int32Array(memory.control);
+  if (Atomics.exchange(i32, GLOBAL.lanesWanted, 0) === 0) return false;
+  // a lane also runs a task that it was given before it started
+  return Atomics.exchange(i32, GLOBAL.lanesRunning, memory.lanes) === 0;
+}
+
+/** The loop of a lane, on its own thread. Returns when the journal thread has finished. */
+export function runLane(memory: JournalMemory, lane: number, files: Files): void {
+  const i32 = new Int32Array(memory.control);
+  const at = laneAt(lane);
+  const bell = new Doorbell(i32, at);
+  while (Atomics.load(i32, GLOBAL.stop) !== 2) {
+    bell.waitSync(LANE_SLEEP_MS);
+    const task = Atomics.exchange(i32, at + TASK, 0);
+    if (task === 0) continue;
+    Atomics.store(i32, at + RESULT, syncOne(files, task - 1));
+    Atomics.notify(i32, at + RESULT);
+  }
+}

@@ -1,0 +1,97 @@
+/**
+ * The entries of each database that have a deadline, the earliest first: one DeadlineHeap per database of a shard.
+ *
+ * Root word per database: root of its heap, 0 = no entry has had a deadline yet.
+ */
+import type { Arena } from '../../../native-free-shm/arena.ts';
+import { DeadlineHeap } from '../../../native-free-shm/deadline-heap.ts';
+import { NO_KEY } from './key-accounts.ts';
+
+export class DatabaseDeadlines {
+  protected readonly arena: Arena;
+  protected readonly heap: DeadlineHeap;
+  protected readonly roots: Int32Array;
+  protected readonly firstRoot: number;
+
+  /** `positionWord`: the word of an entry that holds its position in the heap; `firstRoot`: index of database 0's root word. */
+  constructor(arena: Arena, positionWord: number, roots: Int32Array, firstRoot: number) {
+    this.arena = arena;
+    this.heap = new DeadlineHeap(arena, positionWord);
+    this.roots = roots;
+    this.firstRoot = firstRoot;
+  }
+
+  count(db: number): number {
+    const root = this.roots[this.firstRoot + db];
+    return root === 0 ? 0 : this.heap.count(root);
+  }
+
+  /** The earliest deadline in unix ms, or Infinity. */
+  firstDeadline(db: number): number {
+    const root = this.roots[this.firstRoot + db];
+    return root === 0 ? Number.POSITIVE_INFINITY : this.heap.firstDeadline(root);
+  }
+
+  /** The entry with the earliest deadline, or 0. */
+  firstEntry(db: number): number {
+    const root = this.roots[this.firstRoot + db];
+    return root === 0 ? 0 : this.heap.firstEntry(root);
+  }
+
+  /** The deadline at a position below `count`, for sampling: a smaller position is likely to have an earlier one. */
+  deadlineAt(db: number, position: number): number {
+    return this.heap.deadlineAtPosition(this.roots[this.firstRoot + db], position);
+  }
+
+  /** The entry at a position below `count`, for sampling. */
+  entryAt(db: number, position: number): number {
+    return this.heap.entryAtPosition(this.roots[this.firstRoot + db], position);
+  }
+
+  add(db: number, deadline: number, entry: number): void {
+    const at = this.firstRoot + db;
+    const { account } = this.arena;
+    this.arena.account = NO_KEY;
+    if (this.roots[at] === 0) this.roots[at] = this.heap.create();
+    this.heap.push(this.roots[at], deadline, entry);
+    this.arena.account = account;
+  }
+
+  update(db: number, position: number, deadline: number): void {
+    this.heap.update(this.roots[this.firstRoot + db], position, deadline);
+  }
+
+  remove(db: number, position: number): void {
+    const { account } = this.arena;
+    this.arena.account = NO_KEY;
+    this.heap.remove(this.roots[this.firstRoot + db], position);
+    this.arena.account = account;
+  }
+
+  /** Exchanges two databases. */
+  swap(a: number, b: number): void {
+    const { roots, firstRoot } = this;
+    const root = roots[firstRoot + a];
+    roots[firstRoot + a] = roots[firstRoot + b];
+    roots[firstRoot + b] = root;
+  }
+
+  /** Forgets all deadlines of a database. */
+  clear(db: number): void {
+    const at = this.firstRoot + db;
+    if (this.roots[at] !== 0) this.heap.releaseAll(this.roots[at]);
+    this.roots[at] = 0;
+  }
+
+  /** Bytes of the heap. */
+  bytes(db: number): number {
+    const root = this.roots[this.firstRoot + db];
+    return root === 0 ? 0 : this.heap.bytes(root);
+  }
+
+  /** Throws on a broken invariant. For tests and DEBUG. */
+  check(db: number): void {
+    const root = this.roots[this.firstRoot + db];
+    if (root !== 0) this.heap.check(root);
+  }
+}

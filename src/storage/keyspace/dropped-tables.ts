@@ -1,0 +1,77 @@
+/**
+ * The tables of flushed databases: their entries are freed in steps. All state is in root words of the shard, under its latch:
+ *
+ *   [number of tables | root | database | root | database …]        DROPPED_TABLE_WORDS
+ */
+import type { HashTable } from '../../../native-free-shm/hash-table.ts';
+import type { Values } from './values.ts';
+
+/** When there are this many, another table is freed at once. */
+const MAX_TABLES = 64;
+const BUCKETS_PER_STEP = 1024;
+export const DROPPED_TABLE_WORDS = 1 + 2 * MAX_TABLES;
+/** In place of a database: the keys are on no account (key-accounts.ts). */
+export const NO_DATABASE = -1;
+
+export class DroppedTables {
+  private readonly table: HashTable;
+  private readonly values: Values;
+  private readonly roots: Int32Array;
+  private readonly at: number;
+  private readonly visit: (entry: number) => void;
+  /** Database that the entries were in. */
+  private db = 0;
+
+  /** `at`: index of the first root word. `release` frees an entry of a database, and its value. */
+  constructor(
+    table: HashTable,
+    values: Values,
+    roots: Int32Array,
+    at: number,
+    release: (db: number, entry: number) => void,
+  ) {
+    this.table = table;
+    this.values = values;
+    this.roots = roots;
+    this.at = at;
+    this.visit = (entry) => {
+      values.countFreed();
+      release(this.db, entry);
+    };
+  }
+
+  /** Takes over the table of flushed database `db`; returns the number of its entries. */
+  add(root: number, db: number): number {
+    const entries = this.table.count(root);
+    const tables = this.roots[this.at];
+    this.values.countDropped(entries);
+    if (tables === MAX_TABLES) {
+      this.db = db;
+      while (this.table.releaseStep(root, BUCKETS_PER_STEP, this.visit));
+    } else {
+      this.roots[this.at + 1 + 2 * tables] = root;
+      this.roots[this.at + 2 + 2 * tables] = db;
+      this.roots[this.at] = tables + 1;
+    }
+    return entries;
+  }
+
+  get isEmpty(): boolean {
+    return this.roots[this.at] === 0;
+  }
+
+  /** Frees up to `budget` buckets with their entries; true while there is more. */
+  freeStep(budget: number): boolean {
+    const tables = this.roots[this.at];
+    if (tables === 0) return false;
+    this.db = this.roots[this.at + 2 * tables];
+    if (this.table.releaseStep(this.roots[this.at + 2 * tables - 1], budget, this.visit)) return true;
+    this.roots[this.at] = tables - 1;
+    return tables > 1;
+  }
+
+  /** The rules have changed: the keys are on no account any more. */
+  leaveAccounts(): void {
+    for (let table = 1; table <= this.roots[this.at]; table++) this.roots[this.at + 2 * table] = NO_DATABASE;
+  }
+}

@@ -1,0 +1,376 @@
+/**
+ * Creates, reads and changes the arena blocks of entries (layout: entry.ts). Knows no database: keyspace.ts links entries into
+ * tables and deadline heaps.
+ *
+ * Results that are more than a number are in registers: `value` fills vBuf, vView, vStart and vEnd, `key` fills kBuf, kStart and kEnd.
+ * Registers are valid until the next allocation.
+ */
+import type { Arena } from '../../../native-free-shm/arena.ts';
+import { copyByView, LastView, MAX_VIEW_COPY } from '../../../native-free-shm/bytes.ts';
+import {
+  CLOCK_MASK,
+  ENCODING_SHIFT,
+  HAS_DEADLINE,
+  HEADER_BYTES,
+  HEADER_BYTES_WITH_DEADLINE,
+  KEEP_DEADLINE,
+  KEY_BYTES_MASK,
+  LARGE,
+  MAX_EMBEDDED_BYTES,
+  NO_DEADLINE,
+  RAW,
+  TYPE_MASK,
+  TYPE_SHIFT,
+  TYPE_STRING,
+  WORD_CLOCK,
+  WORD_DEADLINE_HIGH,
+  WORD_DEADLINE_LOW,
+  WORD_HASH,
+  WORD_META,
+  WORD_VALUE,
+} from './entry.ts';
+import { type KeyUsage, USAGE } from './key-usage.ts';
+
+const OFFSET_MASK = 0x3ffffff;
+const TWO_32 = 4294967296;
+/** Most spare bytes that a growing string gets. */
+const MAX_SPARE_BYTES = 1 << 20;
+
+export class EntryBlocks {
+  readonly arena: Arena;
+  /** The usage of a key that is used now (KeyUsage.stampAt). */
+  clock = 0;
+  readonly usage: KeyUsage;
+  /** The bytes of a string value. */
+  vBuf: Buffer;
+  /** The same bytes as vBuf. */
+  vView: DataView;
+  vStart = 0;
+  vEnd = 0;
+  /** The bytes of a key. */
+  kBuf: Buffer;
+  kStart = 0;
+  kEnd = 0;
+  private readonly views = new LastView();
+
+  constructor(arena: Arena, usage: KeyUsage) {
+    this.arena = arena;
+    this.usage = usage;
+    this.vBuf = arena.buf[0];
+    this.vView = arena.view[0];
+    this.kBuf = arena.buf[0];
+  }
+
+  protected meta(h: number): number {
+    return this.arena.i32[h >>> 26][((h & OFFSET_MASK) << 2) + WORD_META];
+  }
+
+  typeOf(h: number): number {
+    return (this.meta(h) >>> TYPE_SHIFT) & TYPE_MASK;
+  }
+
+  isRaw(h: number): boolean {
+    return (this.meta(h) & RAW) !== 0;
+  }
+
+  hashOf(h: number): number {
+    return this.arena.i32[h >>> 26][((h & OFFSET_MASK) << 2) + WORD_HASH];
+  }
+
+  /** Fills the k registers with the key of the entry. */
+  key(h: number): void {
+    const segment = h >>> 26;
+    const base = (h & OFFSET_MASK) << 4;
+    const meta = this.arena.i32[segment][(base >> 2) + WORD_META];
+    this.kBuf = this.arena.buf[segment];
+    this.kStart = base + ((meta & HAS_DEADLINE) !== 0 ? HEADER_BYTES_WITH_DEADLINE : HEADER_BYTES);
+    this.kEnd = this.kStart + (meta & KEY_BYTES_MASK);
+  }
+
+  /** The deadline in unix ms, or NO_DEADLINE. */
+  deadlineOf(h: number): number {
+    const i32 = this.arena.i32[h >>> 26];
+    const w = (h & OFFSET_MASK) << 2;
+    if ((i32[w + WORD_META] & HAS_DEADLINE) === 0) return NO_DEADLINE;
+    return i32[w + WORD_DEADLINE_HIGH] * TWO_32 + (i32[w + WORD_DEADLINE_LOW] >>> 0);
+  }
+
+  protected writeDeadline(h: number, deadline: number): void {
+    const i32 = this.arena.i32[h >>> 26];
+    const w = (h & OFFSET_MASK) << 2;
+    i32[w + WORD_DEADLINE_HIGH] = Math.floor(deadline / TWO_32);
+    i32[w + WORD_DEADLINE_LOW] = deadline >>> 0;
+  }
+
+  // ---- usage bits (key-usage.ts). No snapshot and no undo needs the old ones, so there is no willChange.
+
+  /** A command reads the value. */
+  touch(h: number): void {
+    const i32 = this.arena.i32[h >>> 26];
+    const w = ((h & OFFSET_MASK) << 2) + WORD_CLOCK;
+    // mostly the key was used in the same second
+    if ((i32[w] & CLOCK_MASK) !== this.clock && this.usage.mode !== USAGE.modification) this.updateUsage(i32, w);
+  }
+
+  /** A command may change the value. */
+  touchWritten(h: number): void {
+    const i32 = this.arena.i32[h >>> 26];
+    const w = ((h & OFFSET_MASK) << 2) + WORD_CLOCK;
+    if ((i32[w] & CLOCK_MASK) !== this.clock) this.updateUsage(i32, w);
+  }
+
+  private updateUsage(i32: Int32Array, w: number): void {
+    const bits = i32[w] & CLOCK_MASK;
+    const next = this.usage.mode === USAGE.frequency ? this.usage.used(bits, this.clock) : this.clock;
+    i32[w] = (i32[w] & ~CLOCK_MASK) | (next & CLOCK_MASK);
+  }
+
+  /** For an LFU policy: how often the key is used, 0 … 255 on a logarithmic scale. */
+  frequency(h: number): number {
+    return this.usage.frequencyOf(this.clockOf(h), this.clock);
+  }
+
+  setClock(h: number, clock: number): void {
+    const i32 = this.arena.i32[h >>> 26];
+    const w = ((h & OFFSET_MASK) << 2) + WORD_CLOCK;
+    i32[w] = (i32[w] & ~CLOCK_MASK) | (clock & CLOCK_MASK);
+  }
+
+  clockOf(h: number): number {
+    return this.arena.i32[h >>> 26][((h & OFFSET_MASK) << 2) + WORD_CLOCK] & CLOCK_MASK;
+  }
+
+  /** For other policies: whole seconds since the last use or change. */
+  idleSeconds(h: number): number {
+    return (this.clock - this.clockOf(h)) & CLOCK_MASK;
+  }
+
+  // ---- strings
+
+  /** Length of a string value in bytes. */
+  valueBytes(h: number): number {
+    return this.arena.i32[h >>> 26][((h & OFFSET_MASK) << 2) + WORD_VALUE];
+  }
+
+  /** Fills the v registers with the string value of the entry. */
+  value(h: number): void {
+    const arena = this.arena;
+    const segment = h >>> 26;
+    const base = (h & OFFSET_MASK) << 4;
+    const i32 = arena.i32[segment];
+    const meta = i32[(base >> 2) + WORD_META];
+    const at =
+      base + ((meta & HAS_DEADLINE) !== 0 ? HEADER_BYTES_WITH_DEADLINE : HEADER_BYTES) + (meta & KEY_BYTES_MASK);
+    if ((meta & LARGE) === 0) {
+      this.vBuf = arena.buf[segment];
+      this.vView = arena.view[segment];
+      this.vStart = at;
+      this.vEnd = at + i32[(base >> 2) + WORD_VALUE];
+      return;
+    }
+    const block = i32[(at + 3) >> 2];
+    this.vBuf = arena.buf[block >>> 26];
+    this.vView = arena.view[block >>> 26];
+    this.vStart = (block & OFFSET_MASK) << 4;
+    this.vEnd = this.vStart + i32[(base >> 2) + WORD_VALUE];
+  }
+
+  /** Handle of the block that holds a LARGE value, else 0. */
+  largeBlock(h: number): number {
+    const meta = this.meta(h);
+    if ((meta & LARGE) === 0) return 0;
+    return this.arena.i32[h >>> 26][this.largeWord(h, meta)];
+  }
+
+  private largeWord(h: number, meta: number): number {
+    const header = (meta & HAS_DEADLINE) !== 0 ? HEADER_BYTES_WITH_DEADLINE : HEADER_BYTES;
+    return (((h & OFFSET_MASK) << 4) + header + (meta & KEY_BYTES_MASK) + 3) >> 2;
+  }
+
+  /**
+   * Allocates an entry of a string with `length` value bytes, which the caller writes to the v registers. `given`: the block of a
+   * LARGE value, 0 = allocate one.
+   */
+  protected newString(
+    hash: number,
+    kBuf: Buffer,
+    kStart: number,
+    kEnd: number,
+    length: number,
+    deadline: number,
+    raw: boolean,
+    given = 0,
+  ): number {
+    const arena = this.arena;
+    const keyBytes = kEnd - kStart;
+    const header = deadline >= 0 ? HEADER_BYTES_WITH_DEADLINE : HEADER_BYTES;
+    const large = length > MAX_EMBEDDED_BYTES;
+    const block = given !== 0 ? given : large ? arena.allocate(length) : 0;
+    const h = arena.allocate(large ? ((header + keyBytes + 3) & ~3) + 4 : header + keyBytes + length);
+    const segment = h >>> 26;
+    const base = (h & OFFSET_MASK) << 4;
+    const i32 = arena.i32[segment];
+    const w = base >> 2;
+    i32[w + WORD_HASH] = hash;
+    i32[w + WORD_META] =
+      keyBytes |
+      (TYPE_STRING << TYPE_SHIFT) |
+      (deadline >= 0 ? HAS_DEADLINE : 0) |
+      (raw ? RAW : 0) |
+      (large ? LARGE : 0);
+    i32[w + WORD_VALUE] = length;
+    i32[w + WORD_CLOCK] = this.clock & CLOCK_MASK;
+    if (deadline >= 0) this.writeDeadline(h, deadline);
+    this.copyTo(kBuf, kStart, segment, base + header, keyBytes);
+    const at = base + header + keyBytes;
+    if (large) {
+      i32[(at + 3) >> 2] = block;
+      this.vBuf = arena.buf[block >>> 26];
+      this.vView = arena.view[block >>> 26];
+      this.vStart = (block & OFFSET_MASK) << 4;
+    } else {
+      this.vBuf = arena.buf[segment];
+      this.vView = arena.view[segment];
+      this.vStart = at;
+    }
+    this.vEnd = this.vStart + length;
+    return h;
+  }
+
+  /** Reuses the block of `old` for a string of `length` bytes if it fits; true: the caller writes them to the v registers. */
+  protected overwrite(old: number, deadline: number, length: number, raw: boolean): boolean {
+    const arena = this.arena;
+    const segment = old >>> 26;
+    const base = (old & OFFSET_MASK) << 4;
+    const i32 = arena.i32[segment];
+    const w = base >> 2;
+    const meta = i32[w + WORD_META];
+    if (((meta >>> TYPE_SHIFT) & TYPE_MASK) !== TYPE_STRING || (meta & LARGE) !== 0 || length > MAX_EMBEDDED_BYTES)
+      return false;
+    if (deadline === NO_DEADLINE ? (meta & HAS_DEADLINE) !== 0 : deadline !== KEEP_DEADLINE) return false;
+    const at =
+      base + ((meta & HAS_DEADLINE) !== 0 ? HEADER_BYTES_WITH_DEADLINE : HEADER_BYTES) + (meta & KEY_BYTES_MASK);
+    if (i32[w + WORD_VALUE] !== length && !arena.fits(old, at - base + length)) return false;
+    arena.willChange(old);
+    i32[w + WORD_META] = raw ? meta | RAW : meta & ~RAW;
+    i32[w + WORD_VALUE] = length;
+    this.vBuf = arena.buf[segment];
+    this.vView = arena.view[segment];
+    this.vStart = at;
+    this.vEnd = at + length;
+    return true;
+  }
+
+  /** Gives a LARGE value another length, which is still LARGE. Bytes beyond the old length are undefined. */
+  protected resizeLarge(h: number, block: number, oldBytes: number, newBytes: number): void {
+    const arena = this.arena;
+    const i32 = arena.i32[h >>> 26];
+    const w = (h & OFFSET_MASK) << 2;
+    arena.willChange(h);
+    if (arena.fits(block, newBytes) && !arena.isPinned(block)) {
+      arena.willChange(block);
+    } else {
+      // spare bytes behind a growing string: n APPENDs copy O(n) bytes in all
+      const room = newBytes > oldBytes ? Math.min(newBytes * 2, newBytes + MAX_SPARE_BYTES) : newBytes;
+      const next = arena.allocate(room);
+      arena.buf[block >>> 26].copy(
+        arena.buf[next >>> 26],
+        (next & OFFSET_MASK) << 4,
+        (block & OFFSET_MASK) << 4,
+        ((block & OFFSET_MASK) << 4) + Math.min(oldBytes, newBytes),
+      );
+      i32[this.largeWord(h, i32[w + WORD_META])] = next;
+      arena.release(block);
+    }
+    i32[w + WORD_VALUE] = newBytes;
+    i32[w + WORD_META] |= RAW;
+  }
+
+  // ---- values of other types
+
+  /** Root handle of a structure. */
+  structure(h: number): number {
+    return this.arena.i32[h >>> 26][((h & OFFSET_MASK) << 2) + WORD_VALUE];
+  }
+
+  /** Encoding number of a structure, 0 … 255. */
+  encodingOf(h: number): number {
+    return this.arena.i32[h >>> 26][((h & OFFSET_MASK) << 2) + WORD_CLOCK] >>> ENCODING_SHIFT;
+  }
+
+  /** Stores the root and encoding that the structure of an entry has now. */
+  setStructure(h: number, root: number, encoding: number): void {
+    const i32 = this.arena.i32[h >>> 26];
+    const w = (h & OFFSET_MASK) << 2;
+    if (i32[w + WORD_VALUE] === root && i32[w + WORD_CLOCK] >>> ENCODING_SHIFT === encoding) return;
+    this.arena.willChange(h);
+    i32[w + WORD_VALUE] = root;
+    i32[w + WORD_CLOCK] = (i32[w + WORD_CLOCK] & CLOCK_MASK) | (encoding << ENCODING_SHIFT);
+  }
+
+  /** Allocates an entry whose value is a structure. */
+  protected newStructure(
+    hash: number,
+    kBuf: Buffer,
+    kStart: number,
+    kEnd: number,
+    type: number,
+    root: number,
+    encoding: number,
+    deadline: number,
+  ): number {
+    const keyBytes = kEnd - kStart;
+    const header = deadline >= 0 ? HEADER_BYTES_WITH_DEADLINE : HEADER_BYTES;
+    const h = this.arena.allocate(header + keyBytes);
+    const i32 = this.arena.i32[h >>> 26];
+    const w = (h & OFFSET_MASK) << 2;
+    i32[w + WORD_HASH] = hash;
+    i32[w + WORD_META] = keyBytes | (type << TYPE_SHIFT) | (deadline >= 0 ? HAS_DEADLINE : 0);
+    i32[w + WORD_VALUE] = root;
+    i32[w + WORD_CLOCK] = (this.clock & CLOCK_MASK) | (encoding << ENCODING_SHIFT);
+    if (deadline >= 0) this.writeDeadline(h, deadline);
+    this.copyTo(kBuf, kStart, h >>> 26, (w << 2) + header, keyBytes);
+    return h;
+  }
+
+  // ---- copies
+
+  /** Copies the entry's own block under another key and deadline. Both entries then refer to the same LARGE value or structure. */
+  protected copyEntry(h: number, hash: number, kBuf: Buffer, kStart: number, kEnd: number, deadline: number): number {
+    const arena = this.arena;
+    const meta = this.meta(h);
+    const keyBytes = kEnd - kStart;
+    const from = (meta & HAS_DEADLINE) !== 0 ? HEADER_BYTES_WITH_DEADLINE : HEADER_BYTES;
+    const to = deadline >= 0 ? HEADER_BYTES_WITH_DEADLINE : HEADER_BYTES;
+    const large = this.largeBlock(h);
+    const isString = ((meta >>> TYPE_SHIFT) & TYPE_MASK) === TYPE_STRING;
+    const embedded = isString && large === 0 ? this.valueBytes(h) : 0;
+    const next = arena.allocate(large !== 0 ? ((to + keyBytes + 3) & ~3) + 4 : to + keyBytes + embedded);
+    const source = arena.i32[h >>> 26];
+    const target = arena.i32[next >>> 26];
+    const sw = (h & OFFSET_MASK) << 2;
+    const tw = (next & OFFSET_MASK) << 2;
+    target[tw + WORD_HASH] = hash;
+    target[tw + WORD_META] = (meta & ~(KEY_BYTES_MASK | HAS_DEADLINE)) | keyBytes | (deadline >= 0 ? HAS_DEADLINE : 0);
+    target[tw + WORD_VALUE] = source[sw + WORD_VALUE];
+    target[tw + WORD_CLOCK] = source[sw + WORD_CLOCK];
+    this.copyTo(kBuf, kStart, next >>> 26, (tw << 2) + to, keyBytes);
+    const value = (sw << 2) + from + (meta & KEY_BYTES_MASK);
+    this.copyTo(arena.buf[h >>> 26], value, next >>> 26, (tw << 2) + to + keyBytes, embedded);
+    if (large !== 0) target[this.largeWord(next, target[tw + WORD_META])] = large;
+    if (deadline >= 0) this.writeDeadline(next, deadline);
+    return next;
+  }
+
+  /** Copies bytes into a segment. */
+  private copyTo(from: Buffer, fromStart: number, segment: number, toStart: number, length: number): void {
+    if (length > MAX_VIEW_COPY) from.copy(this.arena.buf[segment], toStart, fromStart, fromStart + length);
+    else copyByView(this.arena.view[segment], toStart, this.views.of(from), fromStart, length);
+  }
+
+  /** Copies bytes to the v registers. */
+  protected fillValue(from: Buffer, fromStart: number, length: number): void {
+    if (length > MAX_VIEW_COPY) from.copy(this.vBuf, this.vStart, fromStart, fromStart + length);
+    else copyByView(this.vView, this.vStart, this.views.of(from), fromStart, length);
+  }
+}

@@ -1,0 +1,105 @@
+/**
+ * The hashes of each database whose fields have deadlines (encoding 2), ordered by the earliest deadline of a field.
+ *
+ *   root block of a hash   word 2 its position in the heap, -1 = none | word 3 the entry of its key      hash-value.ts
+ *
+ * Under the shard's latch. The keyspace calls `attach` and `detach` when an entry is linked, unlinked or moved; commands call
+ * `settle` after they have changed deadlines of fields.
+ *
+ * Invariant 1: between operations every linked hash of encoding 2 is in the heap of its database, under the earliest deadline of
+ *              its fields, and word 3 of its root is the entry of its key.
+ */
+import type { Arena } from '../../../native-free-shm/arena.ts';
+import { HASH_ENCODING, type Hashes } from '../types/hash-value.ts';
+import { DatabaseDeadlines } from './database-deadlines.ts';
+import { ENCODING_SHIFT, TYPE_HASH, TYPE_MASK, TYPE_SHIFT, WORD_CLOCK, WORD_META, WORD_VALUE } from './entry.ts';
+
+const OFFSET_MASK = 0x3ffffff;
+const ROOT_HEAP = 1;
+const ROOT_POSITION = 2;
+const ROOT_ENTRY = 3;
+const TIMED = HASH_ENCODING.timed;
+
+export class FieldDeadlines extends DatabaseDeadlines {
+  private readonly hashes: Hashes;
+
+  constructor(arena: Arena, hashes: Hashes, roots: Int32Array, firstRoot: number) {
+    super(arena, ROOT_POSITION, roots, firstRoot);
+    this.hashes = hashes;
+  }
+
+  /** Root of the hash in entry `h` if its fields have deadlines, else 0. */
+  private timedRoot(h: number): number {
+    const i32 = this.arena.i32[h >>> 26];
+    const w = (h & OFFSET_MASK) << 2;
+    if (((i32[w + WORD_META] >>> TYPE_SHIFT) & TYPE_MASK) !== TYPE_HASH) return 0;
+    return i32[w + WORD_CLOCK] >>> ENCODING_SHIFT === TIMED ? i32[w + WORD_VALUE] : 0;
+  }
+
+  /** Entry `h` was linked into a database. */
+  attach(db: number, h: number): void {
+    const root = this.timedRoot(h);
+    if (root === 0) return;
+    const fieldHeap = this.arena.i32[root >>> 26][((root & OFFSET_MASK) << 2) + ROOT_HEAP];
+    this.addHash(db, h, root, this.hashes.fields.heap.firstDeadline(fieldHeap));
+  }
+
+  /** Entry `h` leaves its database. */
+  detach(db: number, h: number): void {
+    const root = this.timedRoot(h);
+    if (root !== 0) this.removeHash(db, root);
+  }
+
+  private addHash(db: number, h: number, root: number, deadline: number): void {
+    this.arena.willChange(root);
+    this.arena.i32[root >>> 26][((root & OFFSET_MASK) << 2) + ROOT_ENTRY] = h;
+    this.add(db, deadline, root);
+  }
+
+  private removeHash(db: number, root: number): void {
+    const i32 = this.arena.i32[root >>> 26];
+    const at = ((root & OFFSET_MASK) << 2) + ROOT_POSITION;
+    if (i32[at] < 0) return;
+    this.remove(db, i32[at]);
+    this.arena.willChange(root);
+    i32[at] = -1;
+  }
+
+  /**
+   * Updates the heap after deadlines of fields of entry `h` have changed; its hash is open. A hash without deadlines gets the
+   * encoding without them: the caller stores its root and encoding in the entry.
+   */
+  settle(db: number, h: number): void {
+    const { hashes } = this;
+    if (hashes.encoding !== TIMED) return;
+    const { root } = hashes;
+    const deadline = hashes.firstDeadline();
+    if (deadline === Number.POSITIVE_INFINITY) {
+      this.removeHash(db, root);
+      hashes.makeUntimed();
+      return;
+    }
+    const position = this.arena.i32[root >>> 26][((root & OFFSET_MASK) << 2) + ROOT_POSITION];
+    if (position < 0) this.addHash(db, h, root, deadline);
+    else if (this.deadlineAt(db, position) !== deadline) this.update(db, position, deadline);
+  }
+
+  /** The entry of the hash whose field is due first, or 0. */
+  override firstEntry(db: number): number {
+    const root = super.firstEntry(db);
+    return root === 0 ? 0 : this.arena.i32[root >>> 26][((root & OFFSET_MASK) << 2) + ROOT_ENTRY];
+  }
+
+  override check(db: number): void {
+    super.check(db);
+    for (let position = 0; position < this.count(db); position++) {
+      const root = this.heap.entryAtPosition(this.roots[this.firstRoot + db], position);
+      const i32 = this.arena.i32[root >>> 26];
+      const w = (root & OFFSET_MASK) << 2;
+      if (this.timedRoot(i32[w + ROOT_ENTRY]) !== root)
+        throw new Error(`field deadlines: root ${root} is not the value of its entry`);
+      if (this.hashes.fields.heap.firstDeadline(i32[w + ROOT_HEAP]) !== this.deadlineAt(db, position))
+        throw new Error(`field deadlines: root ${root} is not under the earliest deadline of its fields`);
+    }
+  }
+}

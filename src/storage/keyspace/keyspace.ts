@@ -1,0 +1,468 @@
+/**
+ * The keys of one shard: finds, creates, changes, moves and removes the entries of its databases.
+ *
+ * Each thread has one Keyspace per shard. All its state is in shared memory (the arena and the root words), so the objects of
+ * different threads are interchangeable. Every method is called under the shard's latch.
+ *
+ *   root words (Int32), R = rootCount:
+ *     R  root of the table of each database
+ *     R  root of the heap of its entries with a deadline       database-deadlines.ts
+ *     R  root of the heap of its hashes with field deadlines   field-deadlines.ts
+ *     …  dropped tables                                        dropped-tables.ts
+ *     …  dropped values, counters of deferred cleanup          values.ts
+ *     R… only in cluster mode: the entries by hash slot        slot-index.ts
+ *     …  bytes of keys by memory rule                          key-accounts.ts
+ *
+ * Clients can select databases 0 … `databases` - 1. The others, up to `rootCount` - 1, are hidden: commands, journal, snapshots and
+ * active expiry do not see their keys. Their memory is counted and freed like any other, and `swap` makes their keys visible.
+ *
+ * Invariant 1: a root word is 0 until the database needs what it refers to.
+ * Invariant 2: no method throws after its first change, provided that `reserve` returned true for what it allocates.
+ */
+import type { Arena } from '../../../native-free-shm/arena.ts';
+import type { HalfSipHash } from '../../../native-free-shm/half-siphash.ts';
+import { HashTable } from '../../../native-free-shm/hash-table.ts';
+import type { SizeLimits } from '../types/size-limits.ts';
+import { DatabaseDeadlines } from './database-deadlines.ts';
+import { DROPPED_TABLE_WORDS, DroppedTables, NO_DATABASE } from './dropped-tables.ts';
+import {
+  HAS_DEADLINE,
+  HEADER_BYTES,
+  HEADER_BYTES_WITH_DEADLINE,
+  KEEP_DEADLINE,
+  LARGE,
+  MAX_EMBEDDED_BYTES,
+  NO_DEADLINE,
+  TYPE_HASH,
+  TYPE_MASK,
+  TYPE_SHIFT,
+  TYPE_STRING,
+  WORD_HEAP_POSITION,
+  WORD_META,
+} from './entry.ts';
+import { EntryBlocks } from './entry-blocks.ts';
+import { FieldDeadlines } from './field-deadlines.ts';
+import { ACCOUNTS_BYTES, KeyAccounts, NO_KEY } from './key-accounts.ts';
+import type { KeyUsage } from './key-usage.ts';
+import { SLOT_INDEX_WORDS, SlotIndex } from './slot-index.ts';
+import { DROPPED_WORDS, Values } from './values.ts';
+
+const OFFSET_MASK = 0x3ffffff;
+
+/** Bytes of a shard's root words. */
+export function rootsBytes(rootCount: number, hasSlotIndex = false): number {
+  const words = rootCount * 3 + DROPPED_TABLE_WORDS + DROPPED_WORDS + (hasSlotIndex ? rootCount + SLOT_INDEX_WORDS : 0);
+  return Math.ceil(words / 2) * 8 + ACCOUNTS_BYTES;
+}
+
+export class Keyspace extends EntryBlocks {
+  readonly shard: number;
+  readonly hasher: HalfSipHash;
+  readonly table: HashTable;
+  readonly roots: Int32Array;
+  /** Databases that exist: for loops over tables and memory. */
+  readonly rootCount: number;
+  /** Databases that clients can select, at most `rootCount`. */
+  readonly databases: number;
+  /** Called for each key that did not exist before, if not null. Must not change registers. */
+  onNewKey: ((ks: Keyspace, db: number, h: number) => void) | null = null;
+  /** The structures of this shard, by type. */
+  readonly values: Values;
+  readonly deadlines: DatabaseDeadlines;
+  readonly fieldDeadlines: FieldDeadlines;
+  readonly accounts: KeyAccounts;
+  /** Null: cluster mode is off. */
+  readonly slots: SlotIndex | null;
+  private readonly dropped: DroppedTables;
+
+  /** `hasher`: the hash of keys, and of the members of structures. */
+  constructor(
+    shard: number,
+    arena: Arena,
+    roots: SharedArrayBuffer,
+    databases: number,
+    hasher: HalfSipHash,
+    limits: SizeLimits,
+    usage: KeyUsage,
+    hasSlotIndex = false,
+  ) {
+    super(arena, usage);
+    this.shard = shard;
+    this.hasher = hasher;
+    this.table = new HashTable(arena, HEADER_BYTES, HEADER_BYTES_WITH_DEADLINE);
+    this.roots = new Int32Array(roots);
+    const accountsAt = roots.byteLength - ACCOUNTS_BYTES;
+    const words = accountsAt / 4 - DROPPED_TABLE_WORDS - DROPPED_WORDS;
+    const count = (this.rootCount = Math.floor(hasSlotIndex ? (words - SLOT_INDEX_WORDS) / 4 : words / 3));
+    const indexAt = count * 3 + DROPPED_TABLE_WORDS + DROPPED_WORDS;
+    this.slots = hasSlotIndex ? new SlotIndex(arena, this.table, this.roots, indexAt, count) : null;
+    this.databases = databases;
+    this.accounts = new KeyAccounts(arena, new Float64Array(roots, accountsAt));
+    this.values = new Values(arena, hasher, limits, this.roots, count * 3 + DROPPED_TABLE_WORDS);
+    this.deadlines = new DatabaseDeadlines(arena, WORD_HEAP_POSITION, this.roots, count);
+    this.fieldDeadlines = new FieldDeadlines(arena, this.values.hashes, this.roots, count * 2);
+    this.dropped = new DroppedTables(this.table, this.values, this.roots, count * 3, (db, h) => {
+      arena.account = db === NO_DATABASE ? NO_KEY : this.accountOf(db, h);
+      this.releaseEntry(h);
+      arena.account = NO_KEY;
+    });
+  }
+
+  /** Root of a database's table, or 0. */
+  root(db: number): number {
+    return this.roots[db];
+  }
+
+  /** Root of a database's table, which is created if needed: call `reserve` first. */
+  openRoot(db: number): number {
+    if (this.roots[db] === 0) this.roots[db] = this.table.create();
+    return this.roots[db];
+  }
+
+  /** The entry of a key, or 0. Does not check the deadline: an expired entry is found until it is removed. */
+  find(db: number, hash: number, bytes: Buffer, start: number, end: number): number {
+    const root = this.roots[db];
+    return root === 0 ? 0 : this.table.find(root, hash, bytes, start, end);
+  }
+
+  /** True: allocations up to `bytes` in total, none of them over `largestBytes`, will succeed (rule "nothing fails under a latch"). */
+  reserve(bytes: number, largestBytes: number = bytes): boolean {
+    return this.arena.reserve(bytes, largestBytes);
+  }
+
+  /** Links a new entry in place of `old` (0: none) and frees what `old` held. */
+  private link(db: number, hash: number, h: number, deadline: number, old: number): void {
+    if (old === 0) {
+      const { account } = this.arena;
+      this.arena.account = NO_KEY;
+      this.table.insert(this.openRoot(db), hash, h);
+      this.arena.account = account;
+      if (this.slots !== null) this.slots.add(db, hash, h);
+      if (this.onNewKey !== null) this.onNewKey(this, db, h);
+    } else {
+      this.table.replace(this.roots[db], hash, old, h);
+      if (this.slots !== null) this.slots.replace(db, hash, old, h);
+      this.setClock(h, this.clockOf(old));
+      this.forgetDeadline(db, old);
+      this.releaseEntry(old);
+    }
+    if (deadline >= 0) this.deadlines.add(db, deadline, h);
+  }
+
+  private forgetDeadline(db: number, h: number): void {
+    const i32 = this.arena.i32[h >>> 26];
+    const w = (h & OFFSET_MASK) << 2;
+    const meta = i32[w + WORD_META];
+    if ((meta & HAS_DEADLINE) !== 0) this.deadlines.remove(db, i32[w + WORD_HEAP_POSITION]);
+    if (((meta >>> TYPE_SHIFT) & TYPE_MASK) === TYPE_HASH) this.fieldDeadlines.detach(db, h);
+  }
+
+  /** Frees the entry's blocks. */
+  private releaseEntry(h: number): void {
+    const meta = this.meta(h);
+    const type = (meta >>> TYPE_SHIFT) & TYPE_MASK;
+    if (type !== TYPE_STRING) this.values.drop(type, this.structure(h), this.encodingOf(h));
+    else if ((meta & LARGE) !== 0) this.arena.release(this.largeBlock(h));
+    this.arena.release(h);
+  }
+
+  /** Removes an entry and frees what it holds. */
+  remove(db: number, h: number): void {
+    const { arena } = this;
+    const { account } = arena;
+    const own = this.accountOf(db, h);
+    this.unlink(db, h);
+    arena.account = own;
+    this.releaseEntry(h);
+    arena.account = account;
+  }
+
+  /** Removes an entry from table and deadlines. */
+  private unlink(db: number, h: number): void {
+    this.arena.account = NO_KEY;
+    this.table.remove(this.roots[db], this.hashOf(h), h);
+    if (this.slots !== null) this.slots.remove(db, this.hashOf(h), h);
+    this.forgetDeadline(db, h);
+  }
+
+  // ---- values
+
+  /**
+   * Creates or overwrites a string. `old` is the entry that `find` returned for this key, or 0. `deadline`: unix ms, NO_DEADLINE or
+   * KEEP_DEADLINE. The value bytes must not be in this arena. Returns the entry.
+   */
+  setString(
+    db: number,
+    hash: number,
+    kBuf: Buffer,
+    kStart: number,
+    kEnd: number,
+    vBuf: Buffer,
+    vStart: number,
+    vEnd: number,
+    deadline: number,
+    old: number,
+    raw = false,
+  ): number {
+    const length = vEnd - vStart;
+    this.accounts.charge(db, kBuf, kStart, kEnd);
+    if (old !== 0 && this.overwrite(old, deadline, length, raw)) {
+      this.fillValue(vBuf, vStart, length);
+      return old;
+    }
+    if (deadline === KEEP_DEADLINE) deadline = old === 0 ? NO_DEADLINE : this.deadlineOf(old);
+    const h = this.newString(hash, kBuf, kStart, kEnd, length, deadline, raw);
+    this.fillValue(vBuf, vStart, length);
+    this.link(db, hash, h, deadline, old);
+    return h;
+  }
+
+  /**
+   * As `setString`, for a value of more than MAX_EMBEDDED_BYTES that is already in a private block of this arena
+   * (Arena.allocatePrivate). The entry takes over the block.
+   */
+  setPrivate(
+    db: number,
+    hash: number,
+    kBuf: Buffer,
+    kStart: number,
+    kEnd: number,
+    block: number,
+    length: number,
+    deadline: number,
+    old: number,
+  ): number {
+    if (deadline === KEEP_DEADLINE) deadline = old === 0 ? NO_DEADLINE : this.deadlineOf(old);
+    this.accounts.charge(db, kBuf, kStart, kEnd);
+    const h = this.newString(hash, kBuf, kStart, kEnd, length, deadline, false, block);
+    this.arena.adopt(block);
+    this.link(db, hash, h, deadline, old);
+    return h;
+  }
+
+  /**
+   * Changes the length of a string: keeps its bytes, fills growth with zeros, makes it RAW. Returns the entry, which may be
+   * another one; the v registers cover the new value, which the caller may change.
+   */
+  resizeString(db: number, hash: number, h: number, newBytes: number): number {
+    const oldBytes = this.valueBytes(h);
+    const large = this.largeBlock(h);
+    if (large !== 0 && newBytes > MAX_EMBEDDED_BYTES) {
+      this.resizeLarge(h, large, oldBytes, newBytes);
+    } else if (large !== 0 || !this.overwrite(h, KEEP_DEADLINE, newBytes, true)) {
+      h = this.moveString(db, hash, h, newBytes);
+    }
+    this.value(h);
+    if (newBytes > oldBytes) this.vBuf.fill(0, this.vStart + oldBytes, this.vEnd);
+    this.arena.willChange(h);
+    return h;
+  }
+
+  private moveString(db: number, hash: number, h: number, newBytes: number): number {
+    const deadline = this.deadlineOf(h);
+    this.key(h);
+    const next = this.newString(hash, this.kBuf, this.kStart, this.kEnd, newBytes, deadline, true);
+    const toBuf = this.vBuf;
+    const toStart = this.vStart;
+    this.value(h);
+    this.vBuf.copy(toBuf, toStart, this.vStart, this.vStart + Math.min(newBytes, this.vEnd - this.vStart));
+    this.link(db, hash, next, deadline, h);
+    return next;
+  }
+
+  /**
+   * Makes a structure the value of a key, in place of `old` (0: none), whose value is freed. `deadline`: unix ms or NO_DEADLINE. The
+   * entry takes over the structure. Returns the entry.
+   */
+  createStructure(
+    db: number,
+    hash: number,
+    kBuf: Buffer,
+    kStart: number,
+    kEnd: number,
+    type: number,
+    root: number,
+    encoding: number,
+    deadline: number,
+    old: number,
+  ): number {
+    this.accounts.charge(db, kBuf, kStart, kEnd);
+    const h = this.newStructure(hash, kBuf, kStart, kEnd, type, root, encoding, deadline);
+    this.link(db, hash, h, deadline, old);
+    if (type === TYPE_HASH) this.fieldDeadlines.attach(db, h);
+    return h;
+  }
+
+  // ---- deadlines and names
+
+  /** A number that falls whenever entry `h`, or a field of it, expires. 0: there is no such key at unix ms `ms`. */
+  unexpiredParts(h: number, ms: number): number {
+    if (h === 0 || (this.deadlineOf(h) >= 0 && this.deadlineOf(h) <= ms)) return 0;
+    if (this.typeOf(h) !== TYPE_HASH) return 1;
+    this.values.hashes.open(this.structure(h), this.encodingOf(h), ms);
+    return this.values.hashes.liveFields();
+  }
+
+  /** Sets (unix ms) or removes (NO_DEADLINE) the deadline. Returns the entry, which moves when its header grows or shrinks. */
+  setDeadline(db: number, h: number, deadline: number): number {
+    const i32 = this.arena.i32[h >>> 26];
+    const w = (h & OFFSET_MASK) << 2;
+    const has = (i32[w + WORD_META] & HAS_DEADLINE) !== 0;
+    if (has && deadline >= 0) {
+      this.arena.willChange(h);
+      this.writeDeadline(h, deadline);
+      this.deadlines.update(db, i32[w + WORD_HEAP_POSITION], deadline);
+      return h;
+    }
+    return has === deadline >= 0 ? h : this.reshape(db, h, deadline);
+  }
+
+  /** Moves an entry to a block whose header has or lacks the deadline words. */
+  private reshape(db: number, h: number, deadline: number): number {
+    const hash = this.hashOf(h);
+    this.key(h);
+    const next = this.copyEntry(h, hash, this.kBuf, this.kStart, this.kEnd, deadline);
+    this.table.replace(this.roots[db], hash, h, next);
+    if (this.slots !== null) this.slots.replace(db, hash, h, next);
+    this.forgetDeadline(db, h);
+    if (deadline >= 0) this.deadlines.add(db, deadline, next);
+    this.fieldDeadlines.attach(db, next);
+    this.arena.release(h);
+    return next;
+  }
+
+  /**
+   * Moves an entry of any type to another key or database of this shard, where that key must be absent. Value, deadline and access
+   * clock stay the same. Returns the entry.
+   */
+  rename(dbFrom: number, h: number, dbTo: number, newHash: number, kBuf: Buffer, kStart: number, kEnd: number): number {
+    const { accounts, arena } = this;
+    const deadline = this.deadlineOf(h);
+    const from = this.accountOf(dbFrom, h);
+    accounts.charge(dbTo, kBuf, kStart, kEnd);
+    const to = arena.account;
+    if (from !== to) accounts.move(from, to, this.memoryOf(h, 0) - arena.blockBytes(h));
+    const next = this.copyEntry(h, newHash, kBuf, kStart, kEnd, deadline);
+    this.unlink(dbFrom, h);
+    arena.account = from;
+    arena.release(h);
+    arena.account = to;
+    this.link(dbTo, newHash, next, deadline, 0);
+    this.fieldDeadlines.attach(dbTo, next);
+    return next;
+  }
+
+  // ---- whole databases
+
+  /** Keys in a database, including expired ones that are not removed yet. */
+  count(db: number): number {
+    const root = this.roots[db];
+    return root === 0 ? 0 : this.table.count(root);
+  }
+
+  /** Visits one home bucket; cursor and result as HashTable.scan. */
+  scan(db: number, cursor: number, visit: (entry: number) => void): number {
+    const root = this.roots[db];
+    return root === 0 ? 0 : this.table.scan(root, cursor, visit);
+  }
+
+  /** Calls `visit` for every entry of a database; the table must not change meanwhile. */
+  forEach(db: number, visit: (entry: number) => void): void {
+    let cursor = 0;
+    do cursor = this.scan(db, cursor, visit);
+    while (cursor !== 0);
+  }
+
+  randomEntry(db: number, random32: () => number): number {
+    const root = this.roots[db];
+    return root === 0 ? 0 : this.table.randomEntry(root, random32);
+  }
+
+  /** Fills `into` with up to `most` entries, see HashTable.sampleEntries. The database must not be empty. */
+  sampleEntries(db: number, random: number, into: Int32Array, most: number): number {
+    return this.table.sampleEntries(this.roots[db], random, into, most);
+  }
+
+  /** Exchanges two databases. */
+  swap(a: number, b: number): void {
+    const isCounted = this.accounts.rules?.hasDatabases === true;
+    if (isCounted) for (const db of [a, b]) this.countKeys(db, -1);
+    const root = this.roots[a];
+    this.roots[a] = this.roots[b];
+    this.roots[b] = root;
+    this.deadlines.swap(a, b);
+    this.fieldDeadlines.swap(a, b);
+    this.slots?.swap(a, b);
+    if (isCounted) for (const db of [a, b]) this.countKeys(db, 1);
+  }
+
+  /** Empties a database at once; `freeDropped` frees its table in steps. Returns the number of keys that were in it. */
+  flush(db: number): number {
+    const table = this.roots[db];
+    if (table === 0) return 0;
+    this.arena.account = NO_KEY;
+    this.deadlines.clear(db);
+    this.fieldDeadlines.clear(db);
+    this.slots?.clear(db);
+    this.roots[db] = 0;
+    return this.dropped.add(table, db);
+  }
+
+  /** Continues the growth or shrinking of the tables; true: there is more to do. */
+  rehash(steps: number): boolean {
+    this.arena.account = NO_KEY;
+    for (let db = 0; db < this.rootCount; db++) {
+      const root = this.roots[db];
+      if (root !== 0 && this.table.rehashing(root)) return this.table.rehashStep(root, steps);
+    }
+    return false;
+  }
+
+  // ---- memory
+
+  /** The account that an entry is charged to. */
+  private accountOf(db: number, h: number): number {
+    if (this.accounts.rules === null) return NO_KEY;
+    this.key(h);
+    return this.accounts.of(db, this.kBuf, this.kStart, this.kEnd);
+  }
+
+  /** What is allocated and freed from now on belongs to this entry (memory rules). */
+  charge(db: number, h: number): void {
+    this.arena.account = this.accountOf(db, h);
+  }
+
+  /** Adds the bytes of all keys of a database to their accounts (`sign` 1), or subtracts them (-1). */
+  private countKeys(db: number, sign: number): void {
+    this.forEach(db, (h) => this.accounts.add(this.accountOf(db, h), sign * this.memoryOf(h, 0)));
+  }
+
+  /** After a change of the memory rules: counts the bytes of all keys. */
+  recount(): void {
+    this.accounts.clear();
+    this.values.leaveAccounts();
+    this.dropped.leaveAccounts();
+    if (this.accounts.rules !== null) for (let db = 0; db < this.rootCount; db++) this.countKeys(db, 1);
+  }
+
+  /** Bytes of the entry's blocks and of its value; of a large structure, estimated from `samples` elements (0: all). */
+  memoryOf(h: number, samples: number): number {
+    const type = this.typeOf(h);
+    const own = this.arena.blockBytes(h);
+    if (type !== TYPE_STRING)
+      return own + this.values.kind(type).memoryBytes(this.structure(h), this.encodingOf(h), samples);
+    const large = this.largeBlock(h);
+    return own + (large === 0 ? 0 : this.arena.blockBytes(large));
+  }
+
+  /** Memory waits for `freeDropped`. These are plain reads, which need no latch. */
+  get hasDropped(): boolean {
+    return this.values.objectsPending !== 0 || !this.dropped.isEmpty || this.slots?.hasDropped === true;
+  }
+
+  /** Frees up to `budget` blocks of dropped values, or buckets of dropped tables with their entries; true while there is more. */
+  freeDropped(budget: number): boolean {
+    this.arena.account = NO_KEY;
+    return this.values.freeStep(budget) || this.dropped.freeStep(budget) || this.slots?.freeStep(budget) === true;
+  }
+}

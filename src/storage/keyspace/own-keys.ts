@@ -1,0 +1,78 @@
+/** Names of the keys that the server writes by itself: sessions of CLIENT ONCE, histories, and markers of slots. All texts are latin1. */
+import { MAX_KEY_BYTES } from './entry.ts';
+import { SLOTS, slotOf } from './slot.ts';
+
+const SESSION_PREFIX = 'skein:once:';
+const MARKER_PREFIX = 'skein:slot-copy:';
+const OPENING_BRACE = 123;
+const CLOSING_BRACE = 125;
+const HISTORY_NAME = /^\{[^}]+\}:history(:|$)/;
+const HASH_TAG = /^[^{]*\{([^}]+)\}/;
+
+/** A hash tag in `session` decides the slot. The user's name is in hex, so no two pairs give the same key. */
+export function sessionKey(session: string, user: string): Buffer {
+  return Buffer.from(`${SESSION_PREFIX}${session}:${Buffer.from(user, 'latin1').toString('hex')}`, 'latin1');
+}
+
+export function isSessionKey(buf: Uint8Array, start: number, end: number): boolean {
+  return beginsWith(SESSION_PREFIX, buf, start, end);
+}
+
+/** Cluster mode: while this key exists, the other keys of its slot are only a copy (src/features/cluster/slot-migration/import-marks.ts). */
+export function markerKey(slot: number): Buffer {
+  return Buffer.from(`${MARKER_PREFIX}{${numberInSlot(slot)}}`, 'latin1');
+}
+
+export function isMarkerKey(buf: Uint8Array, start: number, end: number): boolean {
+  return beginsWith(MARKER_PREFIX, buf, start, end);
+}
+
+function beginsWith(prefix: string, buf: Uint8Array, start: number, end: number): boolean {
+  if (end - start < prefix.length) return false;
+  for (let i = 0; i < prefix.length; i++) if (buf[start + i] !== prefix.charCodeAt(i)) return false;
+  return true;
+}
+
+/** The stream with the earlier values of a key. It is in the slot of the key. */
+export function historyKey(buf: Buffer, start: number, end: number): Buffer {
+  const key = buf.toString('latin1', start, end);
+  if (key !== '' && !key.includes('}')) return Buffer.from(`{${key}}:history`, 'latin1');
+  const tag = HASH_TAG.exec(key)?.[1] ?? numberInSlot(slotOf(buf, start, end));
+  return Buffer.from(`{${tag}}:history:${key}`, 'latin1');
+}
+
+/** The reverse of `historyKey`. Null: this is no name of a history. */
+export function keyOfHistory(name: string): string | null {
+  const match = HISTORY_NAME.exec(name);
+  if (match === null) return null;
+  const key = match[1] === '' ? name.slice(1, name.indexOf('}')) : name.slice(match[0].length);
+  return historyKey(Buffer.from(key, 'latin1'), 0, key.length).toString('latin1') === name ? key : null;
+}
+
+/** False for nearly all other names, without making a string. */
+export function mayBeHistoryKey(buf: Buffer, start: number, end: number): boolean {
+  if (buf[start] !== OPENING_BRACE || end - start > MAX_KEY_BYTES) return false;
+  let at = start;
+  while (at < end && buf[at] !== CLOSING_BRACE) at++;
+  return beginsWith('}:history', buf, at, end);
+}
+
+export function isHistoryKey(buf: Buffer, start: number, end: number): boolean {
+  return mayBeHistoryKey(buf, start, end) && HISTORY_NAME.test(buf.toString('latin1', start, end));
+}
+
+/** By slot: the lowest positive number whose text is in it; 0: not found yet. */
+let numbers: Int32Array | null = null;
+let lastNumber = 0;
+const digits = Buffer.alloc(8);
+const ZERO = 48;
+
+function numberInSlot(slot: number): number {
+  numbers ??= new Int32Array(SLOTS);
+  while (numbers[slot] === 0) {
+    let start = digits.length;
+    for (let rest = ++lastNumber; rest > 0; rest = Math.floor(rest / 10)) digits[--start] = ZERO + (rest % 10);
+    numbers[slotOf(digits, start, digits.length)] ||= lastNumber;
+  }
+  return numbers[slot];
+}

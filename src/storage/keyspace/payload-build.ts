@@ -1,0 +1,78 @@
+/** Makes the value of a long DUMP payload in steps, before RESTORE runs. No key has the value meanwhile, so other commands may run between them. */
+import { Crc64 } from '../types/crc64.ts';
+import { RdbReader } from '../types/rdb-reader.ts';
+import { NO_KEY } from './key-accounts.ts';
+import type { Keyspace } from './keyspace.ts';
+import { PAYLOAD_TAIL_BYTES, payloadType } from './rdb-payload.ts';
+import { RdbValueReader, READ } from './rdb-value-reader.ts';
+
+/** A shorter payload is read at once. */
+export const LONG_PAYLOAD_BYTES = 64 * 1024;
+const CHECKED_BYTES_PER_STEP = 64 * 1024;
+const READ_BYTES_PER_STEP = 8 * 1024;
+const CHECKSUM_BYTES = 8;
+
+/** Prepares the record of the command for bytes [start, end) of the payload. Called under the latch. */
+type OnPart = (start: number, end: number) => void;
+
+export class PayloadBuild {
+  readonly ks: Keyspace;
+  readonly reader: RdbReader;
+  readonly value: RdbValueReader;
+  isDone = false;
+  /** The checksum is right. If it is not, nothing is read. */
+  isWhole = false;
+  private outcome: number = READ.ok;
+  private isTaken = false;
+  private readonly steps: Generator<void, void>;
+
+  /** `payload` must have passed `hasPayloadForm`, and must not change. */
+  constructor(ks: Keyspace, payload: Buffer, onPart: OnPart) {
+    this.ks = ks;
+    this.reader = new RdbReader(payload, 1, payload.length - PAYLOAD_TAIL_BYTES);
+    this.value = new RdbValueReader(ks);
+    this.steps = this.run(payload, onPart);
+  }
+
+  /** Under the latch, like the other methods. */
+  step(): void {
+    // the memory rules may change between steps
+    this.ks.arena.account = NO_KEY;
+    this.isDone = this.steps.next().done === true;
+  }
+
+  private *run(payload: Buffer, onPart: OnPart): Generator<void, void> {
+    const crc = new Crc64();
+    const end = payload.length - CHECKSUM_BYTES;
+    for (let at = 0; at < end; at += CHECKED_BYTES_PER_STEP) {
+      const partEnd = Math.min(at + CHECKED_BYTES_PER_STEP, end);
+      crc.update(payload, at, partEnd);
+      onPart(at, partEnd);
+      yield;
+    }
+    this.isWhole = crc.equals(payload, end);
+    if (!this.isWhole) return;
+    const type = payloadType(payload, 0, payload.length);
+    this.outcome = yield* this.value.readInSteps(type, this.reader, READ_BYTES_PER_STEP);
+  }
+
+  /** There is a value that only `drop` would free. */
+  get hasValue(): boolean {
+    return !this.isTaken && (this.value.root !== 0 || this.value.block !== 0);
+  }
+
+  /** As RdbValueReader.read: the caller owns the value, and it is on the arena's current account. */
+  take(): number {
+    const { accounts, arena, values } = this.ks;
+    const { type, root, encoding } = this.value;
+    if (root !== 0 && accounts.rules !== null)
+      accounts.move(NO_KEY, arena.account, values.kind(type).memoryBytes(root, encoding, 0));
+    this.isTaken = true;
+    return this.outcome;
+  }
+
+  drop(): void {
+    this.ks.arena.account = NO_KEY;
+    this.value.drop();
+  }
+}

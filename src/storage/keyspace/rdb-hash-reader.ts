@@ -1,0 +1,185 @@
+/**
+ * Reads hashes of all RDB types into a shard: field by field, zipmap, ziplist, listpack, and those whose fields have deadlines
+ * (unix ms):
+ *
+ *   Redis 7.4                 earliest (8 bytes) | count | per field: 0 or deadline - earliest + 1 | field | value
+ *     in a listpack           earliest | listpack of field, value, deadline (0 = none)
+ *   release candidates of it  count | per field: 0 or deadline | field | value
+ *     in a listpack           listpack of field, value, deadline (0 = none)
+ *   Valkey 9                  count | per field: field | value | deadline (8 bytes, -1 = none)
+ */
+import { isSoundCompactList } from '../types/compact-element.ts';
+import type { CompactList } from '../types/compact-list.ts';
+import { MAX_FIELD_BYTES } from '../types/hash-fields.ts';
+import { DamagedRdbError, EmptyValueError, type RdbReader } from '../types/rdb-reader.ts';
+import { ZipWalk } from '../types/ziplist.ts';
+import type { Keyspace } from './keyspace.ts';
+import { RDB_TYPE } from './rdb-types.ts';
+
+const NO_DEADLINE = 0;
+const NO_VALKEY_DEADLINE = -1;
+/** Types that are written field by field, not as one string. */
+const TABLES: ReadonlySet<number> = new Set([
+  RDB_TYPE.hash,
+  RDB_TYPE.hashWithDeadlines,
+  RDB_TYPE.hashWithPlainDeadlines,
+  RDB_TYPE.hashOfValkey,
+]);
+
+/**
+ * Reads a value into `ks.values.hashes`, where it is the open hash then. `keepsForm`: what was a table becomes a table, however
+ * small. `room` makes room in the shard, or throws.
+ */
+export function readRdbHash(
+  ks: Keyspace,
+  rdbType: number,
+  from: RdbReader,
+  keepsForm: boolean,
+  room: (bytes: number) => void,
+): void {
+  const { hashes } = ks.values;
+  room(0);
+  if (TABLES.has(rdbType)) {
+    const earliest = rdbType === RDB_TYPE.hashWithDeadlines ? from.millis() : 1;
+    const count = from.length();
+    hashes.create(keepsForm ? Number.POSITIVE_INFINITY : count, 0, 0, 0);
+    fill(ks, () => readPairs(ks, from, count, rdbType, earliest, room));
+    return;
+  }
+  if (rdbType === RDB_TYPE.hashListpackWithDeadlines) from.millis();
+  from.heldString();
+  const { sBuf, sStart, sEnd } = from;
+  if (rdbType === RDB_TYPE.hashZipmap || rdbType === RDB_TYPE.hashZiplist) {
+    const walk = new ZipWalk(sBuf, sStart, sEnd, rdbType === RDB_TYPE.hashZipmap);
+    hashes.create(1, 0, 0, 0);
+    return fill(ks, () => readZip(ks, walk, room));
+  }
+  if (!isSoundCompactList(sBuf, sStart, sEnd)) throw new DamagedRdbError('damaged listpack');
+  room((sEnd - sStart) * 2);
+  const source = hashes.list.createFrom(sBuf, sStart, sEnd);
+  try {
+    hashes.create(1, 0, sEnd - sStart, 0);
+    fill(ks, () => readList(ks, source, rdbType !== RDB_TYPE.hashListpack, room));
+  } finally {
+    ks.arena.release(source);
+  }
+}
+
+/**
+ * As readRdbHash, for types that are written field by field. Yields after each; other hashes may be opened then. Calls `made` whenever root or
+ * encoding may have changed: the caller frees the hash if reading fails.
+ */
+export function* readHashFields(
+  ks: Keyspace,
+  rdbType: number,
+  from: RdbReader,
+  room: (bytes: number) => void,
+  made: () => void,
+): Generator<void> {
+  const { hashes } = ks.values;
+  const earliest = rdbType === RDB_TYPE.hashWithDeadlines ? from.millis() : 1;
+  const count = from.length();
+  if (count === 0) throw new EmptyValueError();
+  room(0);
+  hashes.create(count, 0, 0, 0);
+  for (let left = count; left > 0; left--) {
+    try {
+      readPairs(ks, from, 1, rdbType, earliest, room);
+    } finally {
+      made();
+    }
+    const { root, encoding } = hashes;
+    yield;
+    hashes.open(root, encoding, 0);
+  }
+}
+
+/** Fills the open hash; frees it if that fails. */
+function fill(ks: Keyspace, read: () => void): void {
+  const { hashes } = ks.values;
+  try {
+    read();
+    if (hashes.allFields() === 0) throw new EmptyValueError();
+  } catch (error) {
+    while (hashes.releaseStep(hashes.root, hashes.encoding, 1024));
+    throw error;
+  }
+}
+
+/** `earliest`: the deadline that is written as 1. */
+export function readPairs(
+  ks: Keyspace,
+  from: RdbReader,
+  count: number,
+  rdbType: number,
+  earliest: number,
+  room: (bytes: number) => void,
+): void {
+  const isOfValkey = rdbType === RDB_TYPE.hashOfValkey;
+  const hasSpans = !isOfValkey && rdbType !== RDB_TYPE.hash;
+  for (let i = 0; i < count; i++) {
+    const span = hasSpans ? from.length() : 0;
+    from.heldString();
+    const { sBuf, sStart, sEnd } = from;
+    from.string();
+    add(ks, sBuf, sStart, sEnd, from.sBuf, from.sStart, from.sEnd, room);
+    const deadline = isOfValkey ? Math.min(from.millis(), Number.MAX_SAFE_INTEGER) : earliest + span - 1;
+    if (isOfValkey ? deadline !== NO_VALKEY_DEADLINE : span > 0) addDeadline(ks, sBuf, sStart, sEnd, deadline);
+  }
+}
+
+function readZip(ks: Keyspace, walk: ZipWalk, room: (bytes: number) => void): void {
+  while (walk.next()) {
+    const field = Buffer.from(walk.vBuf.subarray(walk.vStart, walk.vEnd));
+    if (!walk.next()) throw new DamagedRdbError('a field without a value');
+    const value = Buffer.from(walk.vBuf.subarray(walk.vStart, walk.vEnd));
+    add(ks, field, 0, field.length, value, 0, value.length, room);
+  }
+}
+
+function readList(ks: Keyspace, source: number, isTimed: boolean, room: (bytes: number) => void): void {
+  const { list } = ks.values.hashes;
+  for (let at = list.first(source); at !== 0; at = list.next(source, at)) {
+    const field = elementOf(list, source, at);
+    at = list.next(source, at);
+    if (at === 0) throw new DamagedRdbError('a field without a value');
+    const value = elementOf(list, source, at);
+    add(ks, field, 0, field.length, value, 0, value.length, room);
+    if (!isTimed) continue;
+    at = list.next(source, at);
+    if (at === 0) throw new DamagedRdbError('a field without a deadline');
+    list.read(source, at);
+    if (!list.isInteger) throw new DamagedRdbError('a deadline is not an integer');
+    if (list.value !== NO_DEADLINE) addDeadline(ks, field, 0, field.length, list.value);
+  }
+}
+
+/** A copy of the element: the text of an integer is only valid for a few reads. */
+function elementOf(list: CompactList, source: number, at: number): Buffer {
+  list.read(source, at);
+  return Buffer.from(list.vBuf.subarray(list.vStart, list.vEnd));
+}
+
+function add(
+  ks: Keyspace,
+  fBuf: Buffer,
+  fStart: number,
+  fEnd: number,
+  vBuf: Buffer,
+  vStart: number,
+  vEnd: number,
+  room: (bytes: number) => void,
+): void {
+  const { hashes } = ks.values;
+  const bytes = fEnd - fStart + vEnd - vStart;
+  if (fEnd - fStart > MAX_FIELD_BYTES) throw new DamagedRdbError('a field is too long');
+  room(hashes.growthBytes(1, bytes));
+  if (!hashes.set(fBuf, fStart, fEnd, vBuf, vStart, vEnd)) throw new DamagedRdbError('duplicate field');
+}
+
+function addDeadline(ks: Keyspace, fBuf: Buffer, fStart: number, fEnd: number, deadline: number): void {
+  const { hashes } = ks.values;
+  if (!(deadline > 0) || !Number.isSafeInteger(deadline)) throw new DamagedRdbError('invalid deadline');
+  hashes.makeTimed();
+  hashes.setDeadline(hashes.locate(fBuf, fStart, fEnd), deadline);
+}

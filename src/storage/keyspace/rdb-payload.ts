@@ -1,0 +1,77 @@
+/** DUMP payloads: RDB type, value, RDB version (2 bytes), CRC-64 (8 bytes). */
+import { type BlockView, LiveView } from '../../../native-free-shm/block-view.ts';
+import { Crc64 } from '../types/crc64.ts';
+import { RdbWriter } from '../types/rdb-writer.ts';
+import type { Keyspace } from './keyspace.ts';
+import { isKnownRdbVersion, isValkeyVersion, RDB_VERSION, rdbTypeOf } from './rdb-types.ts';
+import { RdbValueWriter } from './rdb-value-writer.ts';
+
+/** Version and checksum. */
+export const PAYLOAD_TAIL_BYTES = 10;
+const ELEMENTS_PER_STEP = 1024;
+
+const crc = new Crc64();
+const out = new RdbWriter();
+const writers = new WeakMap<Keyspace, RdbValueWriter>();
+
+function writerOf(ks: Keyspace): RdbValueWriter {
+  let writer = writers.get(ks);
+  if (writer === undefined) {
+    const view: BlockView = new LiveView(ks.arena);
+    writer = new RdbValueWriter(view, out);
+    writers.set(ks, writer);
+  }
+  return writer;
+}
+
+/**
+ * The payload of entry `h`: buf[0, pos) of the result, valid until the next call. `packs`: compress long strings. `reader`: see
+ * `forSkein` and `forStock` of RdbValueWriter.
+ */
+export function payloadOf(
+  ks: Keyspace,
+  h: number,
+  packs: boolean,
+  reader: 'any' | 'skein' | 'stock' = 'any',
+): RdbWriter {
+  const writer = writerOf(ks);
+  writer.forSkein = reader === 'skein';
+  writer.forStock = reader === 'stock';
+  out.clear();
+  out.packs = packs;
+  writer.entry(h);
+  out.byte(writer.rdbType());
+  writer.begin();
+  while (writer.step(ELEMENTS_PER_STEP));
+  out.sealPayload(0, RDB_VERSION);
+  return out;
+}
+
+/** Is bytes[start, end) a payload of a known version, with the right checksum? */
+export function isPayload(bytes: Buffer, start: number, end: number, leastBodyBytes = 1): boolean {
+  return hasPayloadForm(bytes, start, end, leastBodyBytes) && isWholePayload(bytes, start, end);
+}
+
+/** Is bytes[start, end) long enough for a payload, and of a known version? */
+export function hasPayloadForm(bytes: Buffer, start: number, end: number, leastBodyBytes = 1): boolean {
+  if (end - start < PAYLOAD_TAIL_BYTES + leastBodyBytes) return false;
+  const version = payloadVersion(bytes, end);
+  return isKnownRdbVersion(version, isValkeyVersion(version));
+}
+
+/** The RDB version of the payload that ends at `end`. */
+export function payloadVersion(bytes: Buffer, end: number): number {
+  return bytes.readUInt16LE(end - PAYLOAD_TAIL_BYTES);
+}
+
+/** The RDB_TYPE of its value. */
+export function payloadType(bytes: Buffer, start: number, end: number): number {
+  return rdbTypeOf(bytes[start], isValkeyVersion(payloadVersion(bytes, end)));
+}
+
+/** Is the checksum right? */
+export function isWholePayload(bytes: Buffer, start: number, end: number): boolean {
+  crc.reset();
+  crc.update(bytes, start, end - 8);
+  return crc.equals(bytes, end - 8);
+}

@@ -1,0 +1,46 @@
+/** Errors for RDB data that may be sound but that Skein cannot read, with advice for the operator. */
+import { DamagedRdbError, type RdbReader } from '../types/rdb-reader.ts';
+import { RDB_TYPE, VALKEY_FORM } from './rdb-types.ts';
+
+export class UnknownRdbError extends DamagedRdbError {
+  /** What the operator can do: a sentence. */
+  readonly advice: string;
+  constructor(what: string, advice: string) {
+    super(what);
+    this.advice = advice;
+  }
+}
+
+/** Commands are compatible where file formats are not. */
+export const ADVICE_FOR_NEWER_FILES =
+  'Let the server that wrote it write commands instead (CONFIG SET aof-use-rdb-preamble no, CONFIG SET appendonly yes, ' +
+  'BGREWRITEAOF), then start Skein with its append-only files.';
+export const ADVICE_FOR_MODULES =
+  'Skein has no modules: delete such keys on the server that wrote the file, or on a copy of it, and save again.';
+
+const MAX_KEY_SHOWN = 100;
+
+const KNOWN: ReadonlySet<number> = new Set(Object.values(RDB_TYPE).filter((type) => type !== RDB_TYPE.moduleValue));
+
+/** Can values of this RDB_TYPE be read? */
+export function isKnownRdbType(rdbType: number): boolean {
+  return KNOWN.has(rdbType);
+}
+
+/** Throws the error for a value whose type is not known; the reader is at its begin. `key`: its key, if known. */
+export function refuseRdbType(rdbType: number, from: RdbReader, key = ''): never {
+  const whose = key === '' ? '' : ` (key '${key.slice(0, MAX_KEY_SHOWN)}')`;
+  if (rdbType === RDB_TYPE.moduleValue)
+    throw new UnknownRdbError(`a value of the module type ${moduleName(from.bigLength())}${whose}`, ADVICE_FOR_MODULES);
+  const form = rdbType < VALKEY_FORM ? `${rdbType}` : `${rdbType - VALKEY_FORM} of Valkey`;
+  throw new UnknownRdbError(`values of form ${form} are not known${whose}`, ADVICE_FOR_NEWER_FILES);
+}
+
+const MODULE_NAME_BYTES = 9;
+const MODULE_NAME_CHARACTERS = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_';
+
+/** The name of a module type: nine characters of six bits, then ten bits of version. */
+export function moduleName(id: bigint): string {
+  const character = (i: number): string => MODULE_NAME_CHARACTERS[Number((id >> BigInt(58 - 6 * i)) & 63n)];
+  return Array.from({ length: MODULE_NAME_BYTES }, (_, i) => character(i)).join('');
+}

@@ -1,0 +1,202 @@
+/**
+ * The entries of a shard by hash slot, in cluster mode: a second hash table per slot, over the entries of the database's table.
+ *
+ *   root words   the directory of each database, 0 = none | the first dropped directory | bytes of the index (Float64)
+ *   directory    the table of each of the 16 384 slots | if dropped: the next dropped directory, the number of freed slots
+ *
+ * Only Keyspace changes it. Every method but `bytes` is called under the shard's latch.
+ *
+ * Invariant 1: an entry is in the table of its database exactly if it is in the table of its slot.
+ * Invariant 2: a slot without keys has no table.
+ */
+import type { Arena } from '../../../native-free-shm/arena.ts';
+import type { HashTable } from '../../../native-free-shm/hash-table.ts';
+import { HAS_DEADLINE, HEADER_BYTES, HEADER_BYTES_WITH_DEADLINE, KEY_BYTES_MASK, WORD_META } from './entry.ts';
+import { SLOTS, slotOf } from './slot.ts';
+
+const OFFSET_MASK = 0x3ffffff;
+const NEXT_DROPPED = SLOTS;
+const FREED_SLOTS = SLOTS + 1;
+const DIRECTORY_BYTES = (SLOTS + 2) * 4;
+/** A table with its first bucket, or an overflow bucket. */
+const SMALL_GROWTH_BYTES = 256;
+/** Root words besides the one of each database. One may be needed to align the Float64. */
+export const SLOT_INDEX_WORDS = 4;
+
+/** The table of the database frees the entries. */
+function keepEntry(): void {}
+
+export class SlotIndex {
+  private readonly arena: Arena;
+  private readonly table: HashTable;
+  private readonly roots: Int32Array;
+  private readonly firstRoot: number;
+  private readonly droppedRoot: number;
+  private readonly ownAccount: Float64Array;
+  private keyAccounts: Float64Array | null = null;
+  private keyAccount = 0;
+
+  /** `firstRoot`: index of database 0's root word. */
+  constructor(arena: Arena, table: HashTable, roots: Int32Array, firstRoot: number, databases: number) {
+    this.arena = arena;
+    this.table = table;
+    this.roots = roots;
+    this.firstRoot = firstRoot;
+    this.droppedRoot = firstRoot + databases;
+    this.ownAccount = new Float64Array(roots.buffer, Math.ceil((this.droppedRoot + 1) / 2) * 8, 1);
+  }
+
+  /** Bytes of all directories and tables. */
+  get bytes(): number {
+    return this.ownAccount[0];
+  }
+
+  /** Upper bound of what `keys` new keys in any slots allocate. A table at most doubles. */
+  growthBytes(keys: number): number {
+    const tables = Math.min(keys * this.table.growthBytes(0, 1), 2 * this.bytes + keys * SMALL_GROWTH_BYTES);
+    return DIRECTORY_BYTES + tables;
+  }
+
+  /** Root of the slot's HashTable, or 0. A snapshot can walk it like the table of a database. */
+  root(db: number, slot: number): number {
+    const directory = this.roots[this.firstRoot + db];
+    return directory === 0 ? 0 : this.word(directory, slot);
+  }
+
+  /** Keys of a slot, including expired ones that are not removed yet. */
+  count(db: number, slot: number): number {
+    const root = this.root(db, slot);
+    return root === 0 ? 0 : this.table.count(root);
+  }
+
+  /** Visits one home bucket; cursor and result as HashTable.scan. */
+  scan(db: number, slot: number, cursor: number, visit: (entry: number) => void): number {
+    const root = this.root(db, slot);
+    return root === 0 ? 0 : this.table.scan(root, cursor, visit);
+  }
+
+  /**
+   * Up to `most` entries of a slot, from the bucket that `random` picks. A caller that removes them and asks again would pass more and more
+   * empty buckets if each call began with the first.
+   */
+  entries(db: number, slot: number, most: number, random: number): Int32Array {
+    const entries = new Int32Array(Math.min(most, this.count(db, slot)));
+    if (entries.length > 0) this.table.sampleEntries(this.root(db, slot), random, entries, entries.length);
+    return entries;
+  }
+
+  add(db: number, hash: number, h: number): void {
+    const slot = this.slotOfEntry(h);
+    this.beginCharging();
+    const directory = (this.roots[this.firstRoot + db] ||= this.arena.allocateZeroed(DIRECTORY_BYTES));
+    if (this.word(directory, slot) === 0) this.setWord(directory, slot, this.table.create());
+    this.table.insert(this.word(directory, slot), hash, h);
+    this.endCharging();
+  }
+
+  /** A key has moved to another block. */
+  replace(db: number, hash: number, old: number, h: number): void {
+    this.table.replace(this.root(db, this.slotOfEntry(h)), hash, old, h);
+  }
+
+  remove(db: number, hash: number, h: number): void {
+    const { table } = this;
+    const slot = this.slotOfEntry(h);
+    const root = this.root(db, slot);
+    this.beginCharging();
+    table.remove(root, hash, h);
+    if (table.count(root) === 0) {
+      table.releaseStep(root, table.bucketCount(root), keepEntry);
+      this.setWord(this.roots[this.firstRoot + db], slot, 0);
+    } else if (table.rehashing(root)) {
+      // maintenance does not visit thousands of tables
+      table.rehashStep(root, 1);
+    }
+    this.endCharging();
+  }
+
+  /** Exchanges two databases. */
+  swap(a: number, b: number): void {
+    const { roots, firstRoot } = this;
+    [roots[firstRoot + a], roots[firstRoot + b]] = [roots[firstRoot + b], roots[firstRoot + a]];
+  }
+
+  /** Forgets all keys of a database; `freeStep` frees the tables. */
+  clear(db: number): void {
+    const { roots } = this;
+    const directory = roots[this.firstRoot + db];
+    if (directory === 0) return;
+    roots[this.firstRoot + db] = 0;
+    this.setWord(directory, NEXT_DROPPED, roots[this.droppedRoot]);
+    roots[this.droppedRoot] = directory;
+  }
+
+  /** Tables of flushed databases wait to be freed. */
+  get hasDropped(): boolean {
+    return this.roots[this.droppedRoot] !== 0;
+  }
+
+  /** Frees about `budget` buckets of flushed databases; true while there is more. */
+  freeStep(budget: number): boolean {
+    const { roots, table } = this;
+    const directory = roots[this.droppedRoot];
+    if (directory === 0) return false;
+    this.beginCharging();
+    let slot = this.word(directory, FREED_SLOTS);
+    for (let left = budget; slot < SLOTS && left > 0; slot++) {
+      const root = this.word(directory, slot);
+      if (root === 0) continue;
+      left -= table.bucketCount(root);
+      if (table.releaseStep(root, budget, keepEntry)) break;
+    }
+    this.setWord(directory, FREED_SLOTS, slot);
+    if (slot === SLOTS) {
+      roots[this.droppedRoot] = this.word(directory, NEXT_DROPPED);
+      this.arena.release(directory);
+    }
+    this.endCharging();
+    return roots[this.droppedRoot] !== 0;
+  }
+
+  /** Throws on a broken invariant. `entries`: those of the database's table. For tests and DEBUG. */
+  check(db: number, entries: Set<number>): void {
+    for (let slot = 0; slot < SLOTS; slot++) {
+      if (this.root(db, slot) === 0) continue;
+      this.table.check(this.root(db, slot));
+      if (this.count(db, slot) === 0) throw new Error(`slot ${slot} has an empty table`);
+      for (const h of this.entries(db, slot, Number.POSITIVE_INFINITY, 0))
+        if (!entries.delete(h) || this.slotOfEntry(h) !== slot) throw new Error(`slot ${slot} has a wrong entry`);
+    }
+    if (entries.size > 0) throw new Error(`${entries.size} keys are missing in the index by slot`);
+  }
+
+  /** Does not use Keyspace.key, because callers of Keyspace rely on its registers. */
+  private slotOfEntry(h: number): number {
+    const meta = this.word(h, WORD_META);
+    const start = ((h & OFFSET_MASK) << 4) + ((meta & HAS_DEADLINE) !== 0 ? HEADER_BYTES_WITH_DEADLINE : HEADER_BYTES);
+    return slotOf(this.arena.buf[h >>> 26], start, start + (meta & KEY_BYTES_MASK));
+  }
+
+  private word(block: number, at: number): number {
+    return this.arena.i32[block >>> 26][((block & OFFSET_MASK) << 2) + at];
+  }
+
+  private setWord(directory: number, at: number, value: number): void {
+    this.arena.willChangePart(directory, at * 4, 4);
+    this.arena.i32[directory >>> 26][((directory & OFFSET_MASK) << 2) + at] = value;
+  }
+
+  /** Until `endCharging` the arena charges `bytes`, and no key. */
+  private beginCharging(): void {
+    const { arena } = this;
+    this.keyAccounts = arena.accounts;
+    this.keyAccount = arena.account;
+    arena.accounts = this.ownAccount;
+    arena.account = 0;
+  }
+
+  private endCharging(): void {
+    this.arena.accounts = this.keyAccounts;
+    this.arena.account = this.keyAccount;
+  }
+}

@@ -1,0 +1,69 @@
+/**
+ * Sets of slots as text: `0-5 7 9`. Scattered slots make 13,000 ranges, and each moved slot renews the tables of all threads. As text, a
+ * set that has not changed costs only a copy.
+ */
+import type { JsonCodec } from '../../../native-free-shm/shared-json.ts';
+
+type Ranges = readonly (readonly [first: number, last: number])[];
+
+interface NodeList<Slots = Ranges> {
+  readonly nodes: readonly { readonly slots: Slots }[];
+}
+
+/** A NodeList whose sets of slots are texts. */
+export type PackedNodes = NodeList<string>;
+
+/** Space and dash have lower codes. */
+const ZERO = 0x30;
+
+/** Sets are never changed, so their texts stay right. */
+const texts = new WeakMap<Ranges, string>();
+
+/** As in CLUSTER NODES. */
+export function slotsText(set: Ranges): string {
+  let text = texts.get(set);
+  if (text === undefined) {
+    text = set.map((range) => (range[0] === range[1] ? range[0] : `${range[0]}-${range[1]}`)).join(' ');
+    texts.set(set, text);
+  }
+  return text;
+}
+
+/** Only for texts from `slotsText`. */
+function parseSlots(text: string): Ranges {
+  const set: [number, number][] = [];
+  let at = 0;
+  const readSlot = (): number => {
+    let slot = 0;
+    for (; text.charCodeAt(at) >= ZERO; at++) slot = 10 * slot + text.charCodeAt(at) - ZERO;
+    at++;
+    return slot;
+  };
+  while (at < text.length) {
+    const first = readSlot();
+    set.push([first, text[at - 1] === '-' ? readSlot() : first]);
+  }
+  texts.set(set, text);
+  return set;
+}
+
+export function packNodes(list: NodeList): PackedNodes {
+  return { ...list, nodes: list.nodes.map((node) => ({ ...node, slots: slotsText(node.slots) })) };
+}
+
+/** For a series of node lists that go from one thread to another. */
+export class NodeListCodec<T extends NodeList> implements JsonCodec<T, PackedNodes> {
+  readonly encode = packNodes;
+  /** Those of the last list, by their texts. */
+  private sets = new Map<string, Ranges>();
+
+  decode(packed: PackedNodes): T {
+    const sets = new Map(packed.nodes.map(({ slots }) => [slots, this.sets.get(slots) ?? parseSlots(slots)]));
+    this.sets = sets;
+    const list: NodeList = {
+      ...packed,
+      nodes: packed.nodes.map((node) => ({ ...node, slots: sets.get(node.slots)! })),
+    };
+    return list as T;
+  }
+}

@@ -1,0 +1,133 @@
+/**
+ * The structures of one shard: an object per type, and the dropped values: large ones without a key, which are freed in steps.
+ *
+ *   dropped value (16 bytes):  | next one | root | bits 0..7 type, 8..31 account of its key | encoding |    a chain that begins in a root word
+ *   root words:                [ first dropped value | objects to be freed | objects freed in steps ]      DROPPED_WORDS
+ *
+ * Invariant 1: the chain is read and changed under the shard's latch.
+ */
+import type { Arena } from '../../../native-free-shm/arena.ts';
+import type { HalfSipHash } from '../../../native-free-shm/half-siphash.ts';
+import { Hashes } from '../types/hash-value.ts';
+import { Lists } from '../types/list-value.ts';
+import { Sets } from '../types/set-value.ts';
+import type { SizeLimits } from '../types/size-limits.ts';
+import { SortedSets } from '../types/sorted-set-value.ts';
+import { Streams } from '../types/stream-value.ts';
+import type { ValueKind } from '../types/value-kind.ts';
+import { TYPE_HASH, TYPE_LIST, TYPE_SET, TYPE_SORTED_SET, TYPE_STREAM } from './entry.ts';
+import { NO_KEY } from './key-accounts.ts';
+
+const OFFSET_MASK = 0x3ffffff;
+/** Values with more blocks are freed in steps, smaller ones at once. */
+const MAX_BLOCKS_AT_ONCE = 64;
+const NODE_BYTES = 16;
+const TYPES = 16;
+const TYPE_BITS = 255;
+const ACCOUNT_SHIFT = 8;
+/** Root words of a shard that this file uses. */
+export const DROPPED_WORDS = 3;
+const PENDING = 1;
+const FREED = 2;
+
+export class Values {
+  readonly lists: Lists;
+  readonly hashes: Hashes;
+  readonly sets: Sets;
+  readonly sortedSets: SortedSets;
+  readonly streams: Streams;
+  /** Size limits of the compact encodings. */
+  readonly limits: SizeLimits;
+  private readonly arena: Arena;
+  private readonly roots: Int32Array;
+  private readonly firstDropped: number;
+  private readonly kinds: (ValueKind | null)[] = Array.from({ length: TYPES }, () => null);
+
+  /** `hasher`: the hash of members; `firstDropped`: index of the first root word. */
+  constructor(arena: Arena, hasher: HalfSipHash, limits: SizeLimits, roots: Int32Array, firstDropped: number) {
+    this.limits = limits;
+    this.arena = arena;
+    this.roots = roots;
+    this.firstDropped = firstDropped;
+    this.kinds[TYPE_LIST] = this.lists = new Lists(arena, limits);
+    this.kinds[TYPE_HASH] = this.hashes = new Hashes(arena, hasher, limits);
+    this.kinds[TYPE_SET] = this.sets = new Sets(arena, hasher, limits);
+    this.kinds[TYPE_SORTED_SET] = this.sortedSets = new SortedSets(arena, hasher, limits);
+    this.kinds[TYPE_STREAM] = this.streams = new Streams(arena, hasher, limits);
+  }
+
+  kind(type: number): ValueKind {
+    const kind = this.kinds[type];
+    if (kind === null) throw new Error(`no structures of type ${type}`);
+    return kind;
+  }
+
+  /** Adds to the number of objects to be freed. */
+  countDropped(objects: number): void {
+    this.roots[this.firstDropped + PENDING] += objects;
+  }
+
+  countFreed(): void {
+    this.roots[this.firstDropped + PENDING]--;
+    this.roots[this.firstDropped + FREED]++;
+  }
+
+  /** Keys of flushed databases, and large values, still to be freed. A plain read, like `objectsFreed`. */
+  get objectsPending(): number {
+    return this.roots[this.firstDropped + PENDING];
+  }
+
+  /** How many were freed in steps, modulo 2^32. */
+  get objectsFreed(): number {
+    return this.roots[this.firstDropped + FREED] >>> 0;
+  }
+
+  /** Frees a structure that has no key any more: a small one at once, a large one in steps by `freeStep`. */
+  drop(type: number, root: number, encoding: number): void {
+    const kind = this.kind(type);
+    const isSmall = kind.freeEffort(root, encoding) <= MAX_BLOCKS_AT_ONCE;
+    // in a full shard, freeing the first blocks makes room for the node that lists the rest
+    while (isSmall || !this.arena.reserve(NODE_BYTES)) {
+      if (!kind.releaseStep(root, encoding, MAX_BLOCKS_AT_ONCE)) return;
+    }
+    const { account } = this.arena;
+    this.arena.account = NO_KEY;
+    const node = this.arena.allocate(NODE_BYTES);
+    this.arena.account = account;
+    const i32 = this.arena.i32[node >>> 26];
+    const w = (node & OFFSET_MASK) << 2;
+    i32[w] = this.roots[this.firstDropped];
+    i32[w + 1] = root;
+    i32[w + 2] = type | (account << ACCOUNT_SHIFT);
+    i32[w + 3] = encoding;
+    this.roots[this.firstDropped] = node;
+    this.countDropped(1);
+  }
+
+  /** Frees up to about `budget` blocks of dropped values; true while there is more. */
+  freeStep(budget: number): boolean {
+    const node = this.roots[this.firstDropped];
+    if (node === 0) return false;
+    const i32 = this.arena.i32[node >>> 26];
+    const w = (node & OFFSET_MASK) << 2;
+    const type = i32[w + 2] & TYPE_BITS;
+    this.arena.account = i32[w + 2] >>> ACCOUNT_SHIFT;
+    const isLarger = this.kind(type).releaseStep(i32[w + 1], i32[w + 3], budget);
+    this.arena.account = NO_KEY;
+    if (isLarger) return true;
+    this.countFreed();
+    this.roots[this.firstDropped] = i32[w];
+    this.arena.release(node);
+    return this.roots[this.firstDropped] !== 0;
+  }
+
+  /** The rules have changed: dropped values are on no account any more (key-accounts.ts). */
+  leaveAccounts(): void {
+    for (let node = this.roots[this.firstDropped]; node !== 0; ) {
+      const i32 = this.arena.i32[node >>> 26];
+      const w = (node & OFFSET_MASK) << 2;
+      i32[w + 2] &= TYPE_BITS;
+      node = i32[w];
+    }
+  }
+}

@@ -1,0 +1,302 @@
+/**
+ * The keys of one shard that clients watch (WATCH) or wait for (BLPOP and similar commands). In an arena apart from the data
+ * (rule "control memory is apart"), under the shard's latch (rule "serve before release", rule "watches live in the shard").
+ * waiter-queues.ts has the queues of blocked clients.
+ *
+ *   roots (Int32)   [table root per database | numbers of: watches | waiters | keys with waiters | keys with `group` waiters |
+ *                   watched keys | locks]
+ *   entry           word 0 hash | 1 key bytes | 2 database | 3 first watch | 4 first waiter | 5 last waiter | 6 locks
+ *                   7 bit 0: served at the end of this operation, above: number of `group` waiters | key
+ *   watch           word 0 entry | 1 next | 2 previous | 3 place of the client's watch word | 4 its ticket | 5 the key was expired
+ *
+ * A client's watch word holds an even *ticket* until a watched key changes, then the ticket plus one. To end its watches the client takes
+ * a new ticket: watches with the old one have no effect, and are removed when the latch is free.
+ *
+ * Invariant 1: an entry exists exactly while its key has a watch, a waiter or a lock.
+ * Invariant 2: INTEREST.watches and INTEREST.waiters are set in SHARD.interest exactly while the shard has a watch or a waiter.
+ * Invariant 3: a watch word goes from ticket to ticket + 1 by compare-exchange under the latch of the changed shard, and to a new ticket
+ *              only by its client's own thread. A thread with the latches of all keys that a client watches sees every mark.
+ */
+import { Arena } from '../../../native-free-shm/arena.ts';
+import { HashTable } from '../../../native-free-shm/hash-table.ts';
+import type { Keyspace } from '../keyspace/keyspace.ts';
+import type { InterestMemory } from './interest-memory.ts';
+import { INTEREST, SHARD } from './shared-memory.ts';
+
+const OFFSET_MASK = 0x3ffffff;
+const KEY_BYTES_MASK = 0xffffff;
+const ENTRY_BYTES = 32;
+const WATCH_BYTES = 32;
+/** The largest block besides an entry: a page of a table. */
+export const LARGEST_BLOCK_BYTES = 128 * 1024;
+
+const KEY_BYTES = 1;
+export const DB = 2;
+const FIRST_WATCH = 3;
+/** For waiter-queues.ts, as is ENTRY_STATE. */
+export const FIRST_WAITER = 4;
+export const LAST_WAITER = 5;
+const LOCKS = 6;
+export const ENTRY_STATE = 7;
+
+const ENTRY = 0;
+const NEXT = 1;
+const PREVIOUS = 2;
+const PLACE = 3;
+const TICKET = 4;
+const WAS_EXPIRED = 5;
+
+export class InterestTable {
+  readonly arena: Arena;
+  private readonly table: HashTable;
+  readonly roots: Int32Array;
+  readonly ks: Keyspace;
+  readonly header: Int32Array;
+  /** The watch words of all clients. */
+  private readonly watchWords: Int32Array;
+  private readonly watchesRoot: number;
+  private readonly watchedKeysRoot: number;
+  private readonly locksRoot: number;
+  readonly found: number[] = [];
+
+  /** `ks`: the keyspace of the same shard; `header`: its Int32 words; `watchWords`: the watch words of all clients. */
+  constructor(memory: InterestMemory, ks: Keyspace, header: Int32Array, watchWords: Int32Array) {
+    this.arena = new Arena(memory.arena);
+    this.table = new HashTable(this.arena, ENTRY_BYTES, ENTRY_BYTES);
+    this.roots = new Int32Array(memory.roots);
+    this.ks = ks;
+    this.header = header;
+    this.watchWords = watchWords;
+    this.watchesRoot = ks.databases;
+    this.watchedKeysRoot = ks.databases + 4;
+    this.locksRoot = ks.databases + 5;
+  }
+
+  word(h: number, word: number): number {
+    return this.arena.i32[h >>> 26][((h & OFFSET_MASK) << 2) + word];
+  }
+
+  setWord(h: number, word: number, value: number): void {
+    this.arena.i32[h >>> 26][((h & OFFSET_MASK) << 2) + word] = value;
+  }
+
+  // ---- entries
+
+  /** The entry of a key, 0 = none. */
+  find(db: number, hash: number, buf: Buffer, start: number, end: number): number {
+    const root = this.roots[db];
+    return root === 0 ? 0 : this.table.find(root, hash, buf, start, end);
+  }
+
+  /** As find, but creates a missing entry. 0: no room. */
+  open(db: number, hash: number, buf: Buffer, start: number, end: number): number {
+    const { arena, table, roots } = this;
+    const old = this.find(db, hash, buf, start, end);
+    if (old !== 0) return old;
+    const bytes = ENTRY_BYTES + end - start;
+    const needed = bytes + table.growthBytes(roots[db], 1);
+    if (!arena.reserve(needed, bytes + LARGEST_BLOCK_BYTES)) return 0;
+    if (roots[db] === 0) roots[db] = table.create();
+    const h = arena.allocate(bytes);
+    for (let word = 0; word < ENTRY_BYTES / 4; word++) this.setWord(h, word, 0);
+    this.setWord(h, 0, hash);
+    this.setWord(h, KEY_BYTES, end - start);
+    this.setWord(h, DB, db);
+    buf.copy(arena.buf[h >>> 26], ((h & OFFSET_MASK) << 4) + ENTRY_BYTES, start, end);
+    table.insert(roots[db], hash, h);
+    return h;
+  }
+
+  /** Removes an entry without watches, waiters and locks. */
+  closeIfIdle(h: number): void {
+    if (this.word(h, LOCKS) !== 0) return;
+    if (this.word(h, FIRST_WATCH) !== 0 || this.word(h, FIRST_WAITER) !== 0 || this.word(h, ENTRY_STATE) !== 0) return;
+    this.table.remove(this.roots[this.word(h, DB)], this.word(h, 0), h);
+    this.arena.release(h);
+  }
+
+  /** The key in the keyspace, 0 = absent. */
+  keyOf(h: number, db: number): number {
+    const start = ((h & OFFSET_MASK) << 4) + ENTRY_BYTES;
+    const end = start + (this.word(h, KEY_BYTES) & KEY_BYTES_MASK);
+    return this.ks.find(db, this.word(h, 0), this.arena.buf[h >>> 26], start, end);
+  }
+
+  private isExpired(key: number, nowMs: number): boolean {
+    if (key === 0) return false;
+    const deadline = this.ks.deadlineOf(key);
+    return deadline >= 0 && deadline <= nowMs;
+  }
+
+  // ---- locks of MIGRATE. They are entries of database 0 and apply to all, so SELECT, MOVE and COPY need no special case.
+
+  /** Returns the lock; 0: no room. */
+  lock(key: Buffer): number {
+    const h = this.open(0, this.ks.hasher.hash(key, 0, key.length), key, 0, key.length);
+    if (h === 0) return 0;
+    this.setWord(h, LOCKS, this.word(h, LOCKS) + 1);
+    this.roots[this.locksRoot]++;
+    this.header[SHARD.interest] |= INTEREST.locks;
+    return h;
+  }
+
+  unlock(lock: number): void {
+    this.setWord(lock, LOCKS, this.word(lock, LOCKS) - 1);
+    this.closeIfIdle(lock);
+    if (--this.roots[this.locksRoot] === 0) this.header[SHARD.interest] &= ~INTEREST.locks;
+  }
+
+  isLocked(buf: Buffer, start: number, end: number): boolean {
+    const h = this.find(0, this.ks.hasher.hash(buf, start, end), buf, start, end);
+    return h !== 0 && this.word(h, LOCKS) !== 0;
+  }
+
+  // ---- watches
+
+  /** Adds a watch of the client whose watch word, at `place`, holds `ticket`. Returns its handle; 0: no room; -1: it exists. */
+  watch(
+    db: number,
+    hash: number,
+    buf: Buffer,
+    start: number,
+    end: number,
+    place: number,
+    ticket: number,
+    nowMs: number,
+  ): number {
+    const h = this.open(db, hash, buf, start, end);
+    if (h === 0) return 0;
+    const first = this.word(h, FIRST_WATCH);
+    for (let w = first; w !== 0; w = this.word(w, NEXT)) {
+      if (this.word(w, PLACE) === place && this.word(w, TICKET) === ticket) return -1;
+    }
+    if (!this.arena.reserve(WATCH_BYTES)) {
+      this.closeIfIdle(h);
+      return 0;
+    }
+    const watch = this.arena.allocate(WATCH_BYTES);
+    this.setWord(watch, ENTRY, h);
+    this.setWord(watch, NEXT, first);
+    this.setWord(watch, PREVIOUS, 0);
+    this.setWord(watch, PLACE, place);
+    this.setWord(watch, TICKET, ticket);
+    this.setWord(watch, WAS_EXPIRED, this.isExpired(this.keyOf(h, db), nowMs) ? 1 : 0);
+    if (first !== 0) this.setWord(first, PREVIOUS, watch);
+    this.setWord(h, FIRST_WATCH, watch);
+    this.roots[this.watchesRoot]++;
+    if (first === 0) this.roots[this.watchedKeysRoot]++;
+    this.header[SHARD.interest] |= INTEREST.watches;
+    return watch;
+  }
+
+  /** Removes a watch. */
+  unwatch(watch: number): void {
+    const h = this.word(watch, ENTRY);
+    const next = this.word(watch, NEXT);
+    const previous = this.word(watch, PREVIOUS);
+    if (next !== 0) this.setWord(next, PREVIOUS, previous);
+    if (previous !== 0) this.setWord(previous, NEXT, next);
+    else this.setWord(h, FIRST_WATCH, next);
+    if (previous === 0 && next === 0) this.roots[this.watchedKeysRoot]--;
+    this.arena.release(watch);
+    this.closeIfIdle(h);
+    if (--this.roots[this.watchesRoot] === 0) this.header[SHARD.interest] &= ~INTEREST.watches;
+  }
+
+  /** Has the watched key expired since the watch began, without being removed yet? */
+  watchExpired(watch: number, nowMs: number): boolean {
+    if (this.word(watch, WAS_EXPIRED) !== 0) return false;
+    const h = this.word(watch, ENTRY);
+    return this.isExpired(this.keyOf(h, this.word(h, DB)), nowMs);
+  }
+
+  watchCount(): number {
+    return this.roots[this.watchesRoot];
+  }
+
+  watchedKeyCount(): number {
+    return this.roots[this.watchedKeysRoot];
+  }
+
+  /** Number of entries. For tests. */
+  liveEntries(): number {
+    let entries = 0;
+    for (let db = 0; db < this.ks.databases; db++)
+      if (this.roots[db] !== 0) entries += this.table.count(this.roots[db]);
+    return entries;
+  }
+
+  private mark(watch: number): void {
+    const ticket = this.word(watch, TICKET);
+    Atomics.compareExchange(this.watchWords, this.word(watch, PLACE), ticket, (ticket + 1) | 0);
+  }
+
+  /** A key has changed: marks its watches. Removing a key that was expired when the watch began does not count. */
+  touched(db: number, hash: number, buf: Buffer, start: number, end: number): void {
+    const h = this.find(db, hash, buf, start, end);
+    if (h === 0) return;
+    const isAbsent = this.keyOf(h, db) === 0;
+    for (let watch = this.word(h, FIRST_WATCH); watch !== 0; watch = this.word(watch, NEXT)) {
+      if (isAbsent && this.word(watch, WAS_EXPIRED) !== 0) this.setWord(watch, WAS_EXPIRED, 0);
+      else this.mark(watch);
+    }
+  }
+
+  /** A database is about to be emptied. */
+  flushing(db: number): void {
+    if (this.roots[db] === 0) return;
+    this.collect(db);
+    for (const h of this.found) {
+      if (this.keyOf(h, db) === 0) continue;
+      for (let watch = this.word(h, FIRST_WATCH); watch !== 0; watch = this.word(watch, NEXT)) {
+        if (this.word(watch, WAS_EXPIRED) !== 0) this.setWord(watch, WAS_EXPIRED, 0);
+        else this.mark(watch);
+      }
+    }
+  }
+
+  /** Databases `a` and `b` are about to be swapped. */
+  swapping(a: number, b: number, nowMs: number): void {
+    this.swappingOne(a, b, nowMs);
+    if (b < this.ks.databases) this.swappingOne(b, a, nowMs);
+  }
+
+  /** The keys of `db` are replaced by those of `other`. */
+  private swappingOne(db: number, other: number, nowMs: number): void {
+    if (this.roots[db] === 0) return;
+    this.collect(db);
+    for (const h of this.found) {
+      const before = this.keyOf(h, db);
+      const after = this.keyOf(h, other);
+      if (before === 0 && after === 0) continue;
+      for (let watch = this.word(h, FIRST_WATCH); watch !== 0; watch = this.word(watch, NEXT)) {
+        this.swapWatched(watch, before, after, this.isExpired(after, nowMs));
+      }
+    }
+  }
+
+  /** A key that is expired in both databases, or absent in one and expired in the other, does not change. */
+  private swapWatched(watch: number, before: number, after: number, afterExpired: boolean): void {
+    if (this.word(watch, WAS_EXPIRED) !== 0) {
+      if (after === 0) this.setWord(watch, WAS_EXPIRED, 0);
+      else if (!afterExpired) this.mark(watch);
+    } else if (before === 0 && afterExpired) {
+      this.setWord(watch, WAS_EXPIRED, 1);
+    } else {
+      this.mark(watch);
+    }
+  }
+
+  /** Fills `found` with the entries of a database. */
+  collect(db: number): void {
+    this.found.length = 0;
+    if (this.roots[db] === 0) return;
+    let cursor = 0;
+    do cursor = this.table.scan(this.roots[db], cursor, this.addFound);
+    while (cursor !== 0);
+  }
+
+  private readonly addFound = (entry: number): void => {
+    this.found.push(entry);
+  };
+}

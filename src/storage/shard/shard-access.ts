@@ -1,0 +1,161 @@
+/** One thread's access to all shards: headers, latches, keyspaces, doorbells and heartbeats in the shared memory. */
+
+import { Arena } from '../../../native-free-shm/arena.ts';
+import { CopyOnWriteStore } from '../../../native-free-shm/copy-on-write-store.ts';
+import { DOORBELL_WORDS, Doorbell } from '../../../native-free-shm/doorbell.ts';
+import { HalfSipHash } from '../../../native-free-shm/half-siphash.ts';
+import { Heartbeats } from '../../../native-free-shm/heartbeats.ts';
+import { Latch } from '../../../native-free-shm/latch.ts';
+import { LatchPriority } from '../../../native-free-shm/latch-priority.ts';
+import { heldByMe } from '../../../native-free-shm/latch-watch.ts';
+import { SnapshotMemoryGauge } from '../../../native-free-shm/snapshot-memory-gauge.ts';
+import { SlotTable } from '../../features/cluster/redirects/slot-table.ts';
+import { RaftWords } from '../../features/raft/raft-memory.ts';
+import { KeyUsage } from '../keyspace/key-usage.ts';
+import { Keyspace } from '../keyspace/keyspace.ts';
+import { SizeLimits } from '../types/size-limits.ts';
+import { InterestTable } from './interest-table.ts';
+import { ShardOwners } from './shard-owners.ts';
+import { attachVersions, type ShardVersions } from './shard-versions.ts';
+import {
+  FIRST_WORKER,
+  PAUSE_BITS,
+  PROCESS,
+  SHARD,
+  ShardHeader,
+  type SharedMemory,
+  STATE,
+  STATE_GENERATION,
+} from './shared-memory.ts';
+
+export class ShardAccess {
+  readonly process: Int32Array;
+  /** PROCESS.pauseEndMs as an array of one. */
+  readonly pauseEnd: Float64Array;
+  readonly headers: readonly ShardHeader[];
+  readonly latches: readonly Latch[];
+  readonly spaces: readonly Keyspace[];
+  /** The shard of each hash slot. */
+  readonly shardOfSlot: Uint8Array;
+  readonly owners: ShardOwners;
+  /** Null: Raft is off. */
+  readonly raft: RaftWords | null;
+  /** Null: cluster mode is off. */
+  readonly slotTable: SlotTable | null;
+  /** By shard: old bytes that a snapshot needs. */
+  readonly snapshots: readonly CopyOnWriteStore[];
+  /** By shard: for OBJECT VERSION and the snapshots of connections. */
+  readonly versions: readonly ShardVersions[];
+  /** Memory used by all snapshots. */
+  readonly snapshotMemory: SnapshotMemoryGauge;
+  /** By thread number. */
+  readonly doorbells: readonly Doorbell[];
+  readonly heartbeats: Heartbeats;
+  readonly latchPriority: LatchPriority;
+  /** Size limits of compact values. Each thread updates them when settings change. */
+  readonly limits = new SizeLimits();
+  /** How the use of keys is recorded. Each thread updates it when settings change. */
+  readonly usage: KeyUsage;
+
+  /** `thread`: number of this thread; `threads`: the highest thread number in use. */
+  constructor(shared: SharedMemory, thread: number, threads: number) {
+    this.process = new Int32Array(shared.process);
+    this.usage = new KeyUsage(new Uint32Array(shared.process, PROCESS.usageSeconds * 4, 1));
+    this.pauseEnd = new Float64Array(shared.process, PROCESS.pauseEndMs * 4, 1);
+    this.headers = shared.shards.map((shard) => new ShardHeader(shard.header));
+    this.doorbells = Array.from(
+      { length: threads + 1 },
+      (_, number) => new Doorbell(this.process, PROCESS.doorbells + number * DOORBELL_WORDS),
+    );
+    this.heartbeats = new Heartbeats(this.process, PROCESS.heartbeats);
+    this.latches = this.headers.map(
+      (header) => new Latch(header.i32, SHARD.latch, thread, this.doorbells, this.heartbeats),
+    );
+    const hasher = new HalfSipHash(shared.hashKey[0], shared.hashKey[1]);
+    this.spaces = shared.shards.map(
+      (shard, i) =>
+        new Keyspace(
+          i,
+          new Arena(shard.arena),
+          shard.roots,
+          shared.databases,
+          hasher,
+          this.limits,
+          this.usage,
+          shared.slotTable !== null,
+        ),
+    );
+    this.shardOfSlot = new Uint8Array(shared.slots);
+    this.owners = new ShardOwners(shared.owners);
+    this.raft = shared.raft === null ? null : new RaftWords(shared.raft);
+    this.slotTable = shared.slotTable === null ? null : new SlotTable(shared);
+    this.snapshotMemory = new SnapshotMemoryGauge(this.process, PROCESS.snapshotMemory, () => {
+      return (Atomics.or(this.process, PROCESS.state, STATE.snapshotFull) & STATE.snapshotFull) === 0;
+    });
+    this.snapshots = shared.shards.map(
+      (shard, i) => new CopyOnWriteStore(shard.snapshot, this.spaces[i].arena, this.snapshotMemory),
+    );
+    const arenas = this.spaces.map((ks) => ks.arena);
+    this.versions = attachVersions(shared.versions, arenas, this.snapshots);
+    this.latchPriority = new LatchPriority(this.process, PROCESS.latchPriority, thread, this.doorbells);
+  }
+
+  /** Live bytes of all shards: data and their tables. */
+  liveBytes(): number {
+    let sum = 0;
+    for (const space of this.spaces) sum += space.arena.liveBytes();
+    return sum;
+  }
+
+  /** The active CLIENT PAUSE: monotonic ms of its end (0: none), and whether it pauses all commands. */
+  pauseState(): { endMs: number; all: boolean } {
+    const bits = this.stateBits();
+    const endMs = (bits & PAUSE_BITS) === 0 ? 0 : this.pauseEnd[0];
+    return { endMs, all: (bits & STATE.pausedAll) !== 0 };
+  }
+
+  /** The interest table of each shard. `watchWords`: the watch words of all clients (ClientRecords). */
+  interestTables(shared: SharedMemory, watchWords: Int32Array): InterestTable[] {
+    return shared.shards.map(
+      (shard, i) => new InterestTable(shard.interest, this.spaces[i], this.headers[i].i32, watchWords),
+    );
+  }
+
+  /**
+   * Called where this thread must not hold a latch. Throws if it does: the latch was never released, the shard is unusable, and the process
+   * must end (rule "half a change ends the process").
+   */
+  mustHoldNothing(): void {
+    const shard = heldByMe(this.latches);
+    if (shard >= 0) throw new Error(`the latch of shard ${shard} was not released`);
+  }
+
+  stateBits(): number {
+    return this.process[PROCESS.state];
+  }
+
+  setState(bit: number, on: boolean): void {
+    if (on) Atomics.or(this.process, PROCESS.state, bit);
+    else Atomics.and(this.process, PROCESS.state, ~bit);
+  }
+
+  /** Commands that have not begun pass the gate again, in all threads. */
+  renewGeneration(): void {
+    Atomics.add(this.process, PROCESS.state, STATE_GENERATION);
+  }
+
+  /** Resumes writes that wait for snapshot memory, if there is room again. Call after freeing such memory. */
+  admitWrites(): void {
+    if ((this.stateBits() & STATE.snapshotFull) === 0 || !this.snapshotMemory.hasRoom()) return;
+    this.setState(STATE.snapshotFull, false);
+    this.ringWorkers();
+  }
+
+  ringWorkers(): void {
+    for (const worker of this.owners.running()) this.ringWorker(worker);
+  }
+
+  ringWorker(worker: number): void {
+    this.doorbells[FIRST_WORKER + worker].ring();
+  }
+}

@@ -1,0 +1,90 @@
+/**
+ * Tells whether keys of a shard have changed: for OBJECT VERSION, and for the snapshots of connections. Under the shard's latch.
+ *
+ *   Float64 words   words of BlockVersions │ era │ last epoch │ epoch of the last change of all keys │ … │ PLACES counters, by key hash
+ *
+ * A version is the era and a counter. The era is random, so versions of other processes, and of data that was replaced, never come back.
+ * The journal's change table cannot serve here: its positions stand still without a journal, and repeat after a crash.
+ */
+import type { Arena } from '../../../native-free-shm/arena.ts';
+import { BLOCK_VERSION_WORDS, BlockVersions } from '../../../native-free-shm/block-versions.ts';
+import type { CopyOnWriteStore } from '../../../native-free-shm/copy-on-write-store.ts';
+import { sparseBytes } from '../../../native-free-shm/shared-bytes.ts';
+
+/** A power of two. Keys that share a place share their version. */
+const PLACES = 64 * 1024;
+/** 0: no client knows a version, so changes are not counted. */
+const ERA = BLOCK_VERSION_WORDS;
+const LAST_EPOCH = ERA + 1;
+const ALL_CHANGED = ERA + 2;
+const FIRST_PLACE = 16;
+const WORDS = FIRST_PLACE + PLACES;
+
+/** The words of all shards. The system commits their pages when they are first written. */
+export function createVersionMemory(shards: number): SharedArrayBuffer {
+  return sparseBytes(shards * WORDS * 8);
+}
+
+export function attachVersions(
+  memory: SharedArrayBuffer,
+  arenas: readonly Arena[],
+  files: readonly CopyOnWriteStore[],
+): ShardVersions[] {
+  const words = arenas.map((_, shard) => new Float64Array(memory, shard * WORDS * 8, WORDS));
+  return arenas.map(
+    (arena, shard) => new ShardVersions(new BlockVersions(arena, files[shard], words, shard), words[shard]),
+  );
+}
+
+/** A random number from 1 to 2^52. */
+export function newEra(random32: () => number): number {
+  return (random32() >>> 12) * 2 ** 32 + random32() + 1;
+}
+
+export class ShardVersions {
+  readonly blocks: BlockVersions;
+  private readonly words: Float64Array;
+
+  constructor(blocks: BlockVersions, words: Float64Array) {
+    this.blocks = blocks;
+    this.words = words;
+  }
+
+  noteKey(hash: number): void {
+    if (this.words[ERA] !== 0) this.words[FIRST_PLACE + (hash & (PLACES - 1))]++;
+    this.blocks.mark(hash);
+  }
+
+  noteAllKeys(): void {
+    this.words[ERA] = 0;
+    this.words[ALL_CHANGED] = this.words[LAST_EPOCH];
+  }
+
+  /** The data is replaced by a load: all versions change, and all snapshots end. */
+  reset(): void {
+    this.noteAllKeys();
+    this.blocks.endAll();
+  }
+
+  versionOf(hash: number, random32: () => number): string {
+    const { words } = this;
+    words[ERA] ||= newEra(random32);
+    return `${words[ERA].toString(36)}-${words[FIRST_PLACE + (hash & (PLACES - 1))]}`;
+  }
+
+  /** That of the newest snapshot so far. */
+  get lastEpoch(): number {
+    return this.words[LAST_EPOCH];
+  }
+
+  /** See BlockVersions.begin. */
+  beginSnapshot(epoch: number, limitBytes: number): number {
+    this.words[LAST_EPOCH] = epoch;
+    return this.blocks.begin(epoch, limitBytes);
+  }
+
+  /** May a key with this hash, in any database, have changed since an open snapshot began? */
+  hasChanged(hash: number, epoch: number): boolean {
+    return this.words[ALL_CHANGED] >= epoch || this.blocks.isMarked(hash, epoch);
+  }
+}

@@ -1,0 +1,303 @@
+/**
+ * The shared memory of the keys and of the threads' coordination. The acceptor creates it and posts it to the other threads.
+ *
+ *   process words (Int32)    state bits, latch priority, heartbeats and doorbells of all threads    one for the process
+ *   slot map                 the shard of each hash slot                                         one for the process
+ *   shard header             latch, poison, newest time                                             one per shard
+ *   shard roots              table and heap roots per database, dropped tables                      one per shard
+ *   shard arena              data                                                                   one per shard
+ *   shard interest           watches and blocked clients, with their own arena                      one per shard
+ *   shard snapshot           old bytes that a snapshot needs                                        one per shard
+ *
+ * This memory describes a shard completely, so any thread can serve any key. Sockets, timers and files are not here.
+ */
+
+import { type ArenaMemory, createArenaMemory } from '../../../native-free-shm/arena.ts';
+import { type CopyOnWriteMemory, createCopyOnWriteMemory } from '../../../native-free-shm/copy-on-write-store.ts';
+import { DOORBELL_WORDS } from '../../../native-free-shm/doorbell.ts';
+import { HEARTBEAT_WORDS } from '../../../native-free-shm/heartbeats.ts';
+import { LATCH_PRIORITY_WORDS } from '../../../native-free-shm/latch-priority.ts';
+import { sparseBytes } from '../../../native-free-shm/shared-bytes.ts';
+import { SNAPSHOT_GAUGE_WORDS } from '../../../native-free-shm/snapshot-memory-gauge.ts';
+import { createRaftMemory, type RaftMemory } from '../../features/raft/raft-memory.ts';
+import { rootsBytes } from '../keyspace/keyspace.ts';
+import { createSlotMap, SLOTS } from '../keyspace/slot.ts';
+import { HIDDEN_SLOTS_BYTES } from './hidden-slots.ts';
+import { createInterestMemory, type InterestMemory } from './interest-memory.ts';
+import { createShardOwners } from './shard-owners.ts';
+import { createVersionMemory } from './shard-versions.ts';
+
+/** Thread numbers are 1..63; areas with a place per thread have this many. */
+const THREAD_NUMBERS = 64;
+
+/** Maximum length of the durability rules, and of the memory rules. */
+export const RULES_TEXT_BYTES = 4092;
+const RULES_WORDS = 1 + RULES_TEXT_BYTES / 4;
+const RULES_AT =
+  16 + LATCH_PRIORITY_WORDS + (DOORBELL_WORDS + HEARTBEAT_WORDS + 1) * THREAD_NUMBERS + SNAPSHOT_GAUGE_WORDS;
+
+/** Offsets in the process words; areas of native-free-shm begin on cache lines. */
+export const PROCESS = {
+  /** Bits of STATE, which refuse or delay commands. Read by the gate and again under the latch (rule "decide under the latch"). */
+  state: 0,
+  /** 1: DEBUG SET-SKIP-CHECKSUM-VALIDATION 1 is active. */
+  checksumsSkipped: 1,
+  /** 1: DEBUG SET-ACTIVE-EXPIRE 0 is active. */
+  expiryPaused: 2,
+  /** Bits of NOTIFY: there are listeners for changes of any key. Changed under all latches. */
+  notify: 3,
+  /** Version of the durability rules (rule "durability by key"), and whether there are any. Changed under all latches. */
+  durabilityRules: 6,
+  /** The same for the memory rules. */
+  memoryRules: 9,
+  /** The data set folder that this process claimed last (data-set/folder-claim.ts), 0 = none. */
+  claimedPlace: 7,
+  /** The work on all files of the data set that is in progress (data-set/data-set-lock.ts), 0 = none. Taken by compare-exchange. */
+  dataSetTurn: 8,
+  /** 1: a thread rests, because no commands come (net/rest.ts). */
+  resting: 10,
+  /** The monotonic time in seconds that the use of keys is recorded by (keyspace/key-usage.ts). */
+  usageSeconds: 13,
+  /** 1: OBJECT VERSION, CLIENT SNAPSHOT or a history rule has been used (rule "versions miss no change"). */
+  versioning: 14,
+  /** As `durabilityRules`, for the history rules. */
+  historyRules: 15,
+  /** Float64 in two words: end of CLIENT PAUSE in monotonic ms, 0 = none. Written by the acceptor. */
+  pauseEndMs: 4,
+  /** Priority of operations that could not get their latches (rule "wait without latches"). */
+  latchPriority: 16,
+  /** One doorbell per thread number. */
+  doorbells: 16 + LATCH_PRIORITY_WORDS,
+  /** One heartbeat line per thread number. */
+  heartbeats: 16 + LATCH_PRIORITY_WORDS + DOORBELL_WORDS * THREAD_NUMBERS,
+  /** One word per thread number: connections that this worker has closed (wraps). */
+  finished: 16 + LATCH_PRIORITY_WORDS + (DOORBELL_WORDS + HEARTBEAT_WORDS) * THREAD_NUMBERS,
+  /** Memory that snapshots use, see native-free-shm/snapshot-memory-gauge.ts. */
+  snapshotMemory: 16 + LATCH_PRIORITY_WORDS + (DOORBELL_WORDS + HEARTBEAT_WORDS + 1) * THREAD_NUMBERS,
+  /** Length and text of the durability rules, see rules-text.ts. */
+  rulesText: RULES_AT,
+  /** The same for the memory rules. */
+  memoryRulesText: RULES_AT + RULES_WORDS,
+  historyRulesText: RULES_AT + 2 * RULES_WORDS,
+  /** All data set folders that this process has claimed, at most CLAIMS, then 0. */
+  claims: RULES_AT + 3 * RULES_WORDS,
+} as const;
+/** Claimed folders that are remembered. A journal that moves through more of them cannot return to the later ones. */
+export const CLAIMS = 64;
+const PROCESS_WORDS = PROCESS.claims + CLAIMS;
+
+/** Thread number of the acceptor. Worker i has FIRST_WORKER + i, the journal thread the number after the workers. */
+export const ACCEPTOR = 1;
+export const FIRST_WORKER = 2;
+
+/** Bits of the process state word. */
+export const STATE = {
+  loading: 1,
+  /** A write or fsync of the journal failed: writes are refused with MISCONF. */
+  diskBroken: 2,
+  shuttingDown: 4,
+  /** CLIENT PAUSE WRITE: commands that may write wait, and keys do not expire. */
+  pausedWrites: 8,
+  /** CLIENT PAUSE ALL: every command waits. */
+  pausedAll: 16,
+  /** The last background snapshot failed: with stop-writes-on-bgsave-error writes are refused with MISCONF. */
+  saveFailed: 32,
+  /** Snapshots use all the memory that they may: writes wait (rule "announce before changing"). Set by any thread. */
+  snapshotFull: 64,
+  /** Another thread has run a script or function for longer than busy-reply-threshold. Each worker detects this itself. */
+  scriptBusy: 128,
+  functionBusy: 256,
+  /** min-replicas-to-write: writes are refused with NOREPLICAS. */
+  fewReplicas: 512,
+  /** This server is a replica: keys expire when its master says so. */
+  replica: 1024,
+  /** A replica that refuses writes of clients. */
+  readOnly: 2048,
+  /** A replica without its master, with `replica-serve-stale-data no`: most commands are refused with MASTERDOWN. */
+  stale: 4096,
+  /** A replica loads a snapshot beside the data that it serves. Commands with the flag no_async_loading are refused. */
+  asyncLoading: 8192,
+  /** Raft is on, and this node is not the leader of a single region: commands pass src/features/raft/data/region-gate.ts. */
+  raft: 16384,
+  /** A replica loads a small snapshot. Commands wait and get no LOADING, because Redis loads it between two commands. */
+  briefLoad: 32768,
+} as const;
+/**
+ * The upper half of PROCESS.state is a generation. It is incremented when facts change that commands were admitted by, such as the rights of
+ * users: commands that do not have their latches yet then pass the gate again. It needs no latch: what checks the state word before the change
+ * holds its latches already, so later commands see its effect.
+ */
+export const STATE_GENERATION = 1 << 16;
+/** The bits of the generation. */
+export const GENERATION_BITS = ~(STATE_GENERATION - 1);
+/** What is stored in PROCESS.state. `diskBroken` comes from the journal. */
+export const PROCESS_BITS =
+  STATE.loading |
+  STATE.shuttingDown |
+  STATE.pausedWrites |
+  STATE.pausedAll |
+  STATE.saveFailed |
+  STATE.snapshotFull |
+  STATE.fewReplicas |
+  STATE.replica |
+  STATE.readOnly |
+  STATE.stale |
+  STATE.asyncLoading |
+  STATE.raft |
+  STATE.briefLoad |
+  GENERATION_BITS;
+export const LOADING_BITS = STATE.loading | STATE.asyncLoading;
+/** They can stay set for ever. */
+export const ROLE_BITS = STATE.replica | STATE.readOnly | STATE.raft;
+/** Most commands get BUSY. */
+export const BUSY_BITS = STATE.scriptBusy | STATE.functionBusy;
+/** Some or all commands wait, and keys do not expire. */
+export const PAUSE_BITS = STATE.pausedWrites | STATE.pausedAll;
+/** Some commands wait. */
+export const WAIT_BITS = PAUSE_BITS | STATE.snapshotFull | STATE.briefLoad;
+/** With one of these bits the gate refuses or delays some commands (src/engine/dispatch/gate.ts). */
+export const GATE_BITS = STATE_GENERATION - 1;
+/** The same for commands that only read. */
+export const READ_GATE_BITS = STATE.loading | STATE.briefLoad | STATE.pausedAll | STATE.stale | STATE.raft | BUSY_BITS;
+
+/**
+ * Bits of SHARD.interest: a client waits for, watches or tracks a key of this shard. `settling`: a blocked client must be served that needs
+ * another shard, whose latch was busy; until then only the operation that serves it runs here (rule "serve before release"). `locks`: MIGRATE
+ * has locked a key (rule "a moving key does not change").
+ */
+export const INTEREST = { waiters: 1, watches: 2, tracking: 4, settling: 32, locks: 256 } as const;
+/** Bits of PROCESS.notify, apart from those of INTEREST: an operation reads both as one number. `localWrites`: a writable replica. */
+export const NOTIFY = { keyspaceEvents: 8, monitors: 16, stream: 64, localWrites: 128 } as const;
+
+/** Int32 words of a shard header. */
+export const SHARD = {
+  /** The latch, see native-free-shm/latch.ts: 16 words, a cache line. */
+  latch: 0,
+  /** 1: an operation failed after its first change (rule "half a change ends the process"). Its latch stays taken. */
+  poisoned: 32,
+  /** Bits of INTEREST, set with the first registration and cleared with the last; both under the latch. */
+  interest: 48,
+  /** Number of threads that have blocked clients to serve here while INTEREST.settling is set. Under the latch. */
+  settlers: 49,
+} as const;
+const SHARD_INT_WORDS = 256;
+/** Float64 words of a shard header, after the Int32 words. */
+export const SHARD_F64 = {
+  /** Newest time of any operation, unix ms (rule "time per shard"). */
+  newestMs: 0,
+  /** Loading of the shard: start in monotonic ms, bytes to load, bytes loaded. Written by the acceptor, the last one by the owner. */
+  loadBeganMs: 1,
+  loadTotalBytes: 2,
+  loadedBytes: 3,
+  /** Unix ms of the last estimate of average lifetimes, and from `firstLifetime` on that of each database in ms (lifetimes.ts). Under the latch. */
+  lifetimesMs: 4,
+  /** While the shard of a replica or follower is ahead of the clock: steady ms until which it waits for deletions, else 0 (shard-time.ts). */
+  deletionTimeoutMs: 5,
+  /** How many ms the Raft leader's clock was ahead of this node's in the last round. The thread that applies rounds writes it. */
+  leaderOffsetMs: 6,
+  /** Unix ms to which the time was last set back by so much that histories began anew; 0: never. */
+  setBackToMs: 7,
+  firstLifetime: 8,
+} as const;
+
+export interface ShardMemory {
+  header: SharedArrayBuffer;
+  roots: SharedArrayBuffer;
+  arena: ArenaMemory;
+  /** Watches and blocked clients. */
+  interest: InterestMemory;
+  /** Old bytes that a snapshot needs. */
+  snapshot: CopyOnWriteMemory;
+}
+
+export interface SharedMemory {
+  process: SharedArrayBuffer;
+  shards: ShardMemory[];
+  /** Key of the keyspace hash. */
+  hashKey: [number, number];
+  /** Memory with a place per worker has this many. `owners` says which of them run. */
+  mostWorkers: number;
+  databases: number;
+  /** The shard of each hash slot, one byte per slot. */
+  slots: SharedArrayBuffer;
+  /** The owner of each shard (shard-owners.ts). */
+  owners: SharedArrayBuffer;
+  /** Versions of keys (shard-versions.ts). */
+  versions: SharedArrayBuffer;
+  /** Null: Raft is off. */
+  raft: RaftMemory | null;
+  /** See slot-table.ts. Null: cluster mode is off. */
+  slotTable: { layout: SharedArrayBuffer; holds: SharedArrayBuffer; hidden: SharedArrayBuffer } | null;
+}
+
+const GIB = 2 ** 30;
+/** Enough for a node per slot, with the longest names. */
+const SLOT_LAYOUT_BYTES = 16 * 2 ** 20;
+
+/** Address space of a shard's arena on a machine with `memoryBytes` of memory: one shard may hold almost all data. */
+export function arenaRoom(memoryBytes: number): number {
+  return Math.min(64, Math.ceil(memoryBytes / GIB) + 1) * GIB;
+}
+
+export interface SharedMemoryOptions {
+  shards: number;
+  /** At the start. */
+  workers: number;
+  /** Without it no more workers can start. */
+  mostWorkers?: number;
+  /** Databases that clients can select. */
+  databases: number;
+  /** Databases that exist, hidden ones included (keyspace.ts); without it as many as clients can select. */
+  rootCount?: number;
+  /** See createSlotMap. */
+  isStriped?: boolean;
+  /** Address space of one shard's arena in bytes. */
+  arenaBytes: number;
+  hasRaft?: boolean;
+  isCluster?: boolean;
+  hashKey: [number, number];
+}
+
+/** The system commits memory as it is used, so its size costs nothing. */
+export function createSharedMemory(options: SharedMemoryOptions): SharedMemory {
+  const shards: ShardMemory[] = [];
+  for (let i = 0; i < options.shards; i++) {
+    shards.push({
+      header: new SharedArrayBuffer(SHARD_INT_WORDS * 4 + (SHARD_F64.firstLifetime + options.databases) * 8),
+      roots: new SharedArrayBuffer(rootsBytes(options.rootCount ?? options.databases, options.isCluster)),
+      arena: createArenaMemory(options.arenaBytes),
+      interest: createInterestMemory(options.databases),
+      snapshot: createCopyOnWriteMemory(Math.ceil(options.arenaBytes / 2)),
+    });
+  }
+  const process = new SharedArrayBuffer(PROCESS_WORDS * 4);
+  if (options.hasRaft) new Int32Array(process)[PROCESS.state] = STATE.raft;
+  return {
+    process,
+    shards,
+    hashKey: options.hashKey,
+    mostWorkers: options.mostWorkers ?? options.workers,
+    databases: options.databases,
+    versions: createVersionMemory(options.shards),
+    slots: createSlotMap(options.shards, options.isStriped),
+    owners: createShardOwners(options.shards, options.workers),
+    raft: options.hasRaft ? createRaftMemory(options.shards) : null,
+    slotTable: options.isCluster
+      ? {
+          layout: sparseBytes(SLOT_LAYOUT_BYTES),
+          holds: new SharedArrayBuffer((2 + SLOTS) * 4),
+          hidden: new SharedArrayBuffer(HIDDEN_SLOTS_BYTES),
+        }
+      : null,
+  };
+}
+
+/** One thread's views of a shard header. */
+export class ShardHeader {
+  readonly i32: Int32Array;
+  readonly f64: Float64Array;
+  constructor(header: SharedArrayBuffer) {
+    this.i32 = new Int32Array(header, 0, SHARD_INT_WORDS);
+    this.f64 = new Float64Array(header, SHARD_INT_WORDS * 4);
+  }
+}

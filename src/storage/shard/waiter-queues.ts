@@ -1,0 +1,297 @@
+/**
+ * The blocked clients of one shard (BLPOP and similar commands), in order of arrival. In the arena of the interest table, under the
+ * shard's latch (rule "serve before release"). A *request* holds the whole blocked command, so any thread can serve it; a *waiter* is
+ * its place in the queue of one key.
+ *
+ *   request   word 0 first waiter | 1 place of the client's claim word | 2 its ticket | 3 its worker | 4 command id | 5 database
+ *             6 options | 7 client record | 8..9 session id, low and high | 10 arguments | lengths of the arguments | their bytes
+ *   waiter    word 0 entry | 1 next | 2 previous | 3 request | 4 next waiter of the request | 5 kind | 6 it is in the queue | 7 free
+ *
+ *   entry ──first──► waiter ◄──► waiter ◄──► waiter ◄──last── entry      one queue per key
+ *
+ * A client that waits for keys of several shards has a request in each of them.
+ *
+ * Invariant 1: the client's own thread frees a request and its waiters, or the thread that has served it, which reports that. Any other
+ *              thread that finds one with an old ticket only removes it from the queue.
+ * Invariant 2: INTEREST.waiters is set exactly while a queue of the shard is not empty.
+ * Invariant 3: ENTRY_STATE has READY while the entry must be served at the end of the operation that holds the latch, and counts the
+ *              waiters that also stop waiting when the key is removed (kind `group`).
+ */
+import type { Arena } from '../../../native-free-shm/arena.ts';
+import type { Args } from '../../resp/args.ts';
+import {
+  DB,
+  ENTRY_STATE,
+  FIRST_WAITER,
+  type InterestTable,
+  LARGEST_BLOCK_BYTES,
+  LAST_WAITER,
+} from './interest-table.ts';
+import { INTEREST, SHARD } from './shared-memory.ts';
+
+/** Type of value that the client waits for. `group`: a stream; the client gets an error if the key is removed or has another type. */
+export const WAITER_KIND = { list: 1, sortedSet: 2, stream: 3, group: 4 } as const;
+export const REQUEST_OPTION = { resp3: 1, noTouch: 2, tracks: 4 } as const;
+
+const OFFSET_MASK = 0x3ffffff;
+const HEADER_WORDS = 11;
+const WAITER_BYTES = 32;
+const READY = 1;
+const ONE_GROUP_WAITER = 2;
+const TWO_32 = 2 ** 32;
+
+// request
+const FIRST_OF_REQUEST = 0;
+const PLACE = 1;
+const TICKET = 2;
+const WORKER = 3;
+const COMMAND = 4;
+const REQUEST_DB = 5;
+const OPTIONS = 6;
+const RECORD = 7;
+const ID_LOW = 8;
+const ID_HIGH = 9;
+const ARGC = 10;
+
+// waiter
+const ENTRY = 0;
+const NEXT = 1;
+const PREVIOUS = 2;
+const REQUEST = 3;
+const NEXT_OF_REQUEST = 4;
+const KIND = 5;
+const QUEUED = 6;
+
+/** A request without its arguments. */
+export interface WaiterRequest {
+  /** Place and ticket of the claim word. */
+  place: number;
+  ticket: number;
+  worker: number;
+  rowId: number;
+  db: number;
+  /** Bits of REQUEST_OPTION. */
+  options: number;
+  record: number;
+  sessionId: number;
+}
+
+export class WaiterQueues {
+  readonly table: InterestTable;
+  private readonly arena: Arena;
+  /** Index of the first of three root words: numbers of waiters, of keys with waiters, of keys with `group` waiters. */
+  private readonly countsRoot: number;
+
+  constructor(table: InterestTable) {
+    this.table = table;
+    this.arena = table.arena;
+    this.countsRoot = table.ks.databases + 1;
+  }
+
+  // ---- numbers; plain reads
+
+  waiterCount(): number {
+    return this.table.roots[this.countsRoot];
+  }
+
+  /** Keys with waiters. */
+  keyCount(): number {
+    return this.table.roots[this.countsRoot + 1];
+  }
+
+  /** Keys with waiters that stop waiting when the key is removed. */
+  endCount(): number {
+    return this.table.roots[this.countsRoot + 2];
+  }
+
+  // ---- for the client's thread
+
+  /** Creates a request; 0: no room. */
+  request(details: WaiterRequest, args: Args): number {
+    const { table, arena } = this;
+    let bytes = (HEADER_WORDS + args.count) * 4;
+    for (let i = 0; i < args.count; i++) bytes += args.length(i);
+    if (!arena.reserve(bytes, Math.max(bytes, LARGEST_BLOCK_BYTES))) return 0;
+    const h = arena.allocate(bytes);
+    table.setWord(h, FIRST_OF_REQUEST, 0);
+    table.setWord(h, PLACE, details.place);
+    table.setWord(h, TICKET, details.ticket);
+    table.setWord(h, WORKER, details.worker);
+    table.setWord(h, COMMAND, details.rowId);
+    table.setWord(h, REQUEST_DB, details.db);
+    table.setWord(h, OPTIONS, details.options);
+    table.setWord(h, RECORD, details.record);
+    table.setWord(h, ID_LOW, (details.sessionId % TWO_32) | 0);
+    table.setWord(h, ID_HIGH, Math.floor(details.sessionId / TWO_32));
+    table.setWord(h, ARGC, args.count);
+    const to = arena.buf[h >>> 26];
+    let at = ((h & OFFSET_MASK) << 4) + (HEADER_WORDS + args.count) * 4;
+    for (let i = 0; i < args.count; i++) {
+      table.setWord(h, HEADER_WORDS + i, args.length(i));
+      at += args.buf.copy(to, at, args.starts[i], args.ends[i]);
+    }
+    return h;
+  }
+
+  /** Adds the request to the end of a key's queue; false: no room. */
+  wait(request: number, db: number, hash: number, buf: Buffer, start: number, end: number, kind: number): boolean {
+    const { table, arena } = this;
+    const entry = table.open(db, hash, buf, start, end);
+    if (entry === 0) return false;
+    if (!arena.reserve(WAITER_BYTES)) {
+      table.closeIfIdle(entry);
+      return false;
+    }
+    const waiter = arena.allocate(WAITER_BYTES);
+    const last = table.word(entry, LAST_WAITER);
+    table.setWord(waiter, ENTRY, entry);
+    table.setWord(waiter, NEXT, 0);
+    table.setWord(waiter, PREVIOUS, last);
+    table.setWord(waiter, REQUEST, request);
+    table.setWord(waiter, NEXT_OF_REQUEST, table.word(request, FIRST_OF_REQUEST));
+    table.setWord(waiter, KIND, kind);
+    table.setWord(waiter, QUEUED, 1);
+    table.setWord(request, FIRST_OF_REQUEST, waiter);
+    if (last !== 0) table.setWord(last, NEXT, waiter);
+    else table.setWord(entry, FIRST_WAITER, waiter);
+    table.setWord(entry, LAST_WAITER, waiter);
+    this.count(entry, kind, last === 0, 1);
+    table.header[SHARD.interest] |= INTEREST.waiters;
+    return true;
+  }
+
+  /** Updates the numbers for a waiter that joins (by = 1) or leaves (-1). `alone`: there is no other waiter in the queue. */
+  private count(entry: number, kind: number, alone: boolean, by: number): void {
+    const { table, countsRoot } = this;
+    table.roots[countsRoot] += by;
+    if (alone) table.roots[countsRoot + 1] += by;
+    if (kind !== WAITER_KIND.group) return;
+    const before = table.word(entry, ENTRY_STATE);
+    const after = before + ONE_GROUP_WAITER * by;
+    table.setWord(entry, ENTRY_STATE, after);
+    if ((by > 0 ? before : after) < ONE_GROUP_WAITER) table.roots[countsRoot + 2] += by;
+  }
+
+  /** Removes a waiter from its queue. */
+  unlink(waiter: number): void {
+    const { table } = this;
+    if (table.word(waiter, QUEUED) === 0) return;
+    table.setWord(waiter, QUEUED, 0);
+    const entry = table.word(waiter, ENTRY);
+    const next = table.word(waiter, NEXT);
+    const previous = table.word(waiter, PREVIOUS);
+    table.setWord(next !== 0 ? next : entry, next !== 0 ? PREVIOUS : LAST_WAITER, previous);
+    table.setWord(previous !== 0 ? previous : entry, previous !== 0 ? NEXT : FIRST_WAITER, next);
+    this.count(entry, table.word(waiter, KIND), next === 0 && previous === 0, -1);
+    if (table.roots[this.countsRoot] === 0) table.header[SHARD.interest] &= ~INTEREST.waiters;
+    table.closeIfIdle(entry);
+  }
+
+  /** Frees a finished request, or up to `most` of its waiters. False: there are more. */
+  drop(request: number, most = Number.POSITIVE_INFINITY): boolean {
+    const { table, arena } = this;
+    let waiter = table.word(request, FIRST_OF_REQUEST);
+    for (let dropped = 0; waiter !== 0; dropped++) {
+      if (dropped >= most) {
+        table.setWord(request, FIRST_OF_REQUEST, waiter);
+        return false;
+      }
+      const next = table.word(waiter, NEXT_OF_REQUEST);
+      this.unlink(waiter);
+      arena.release(waiter);
+      waiter = next;
+    }
+    arena.release(request);
+    return true;
+  }
+
+  // ---- for the thread that serves
+
+  /** The entry of a key with waiters, 0 = none. */
+  entryOf(db: number, hash: number, buf: Buffer, start: number, end: number): number {
+    const entry = this.table.find(db, hash, buf, start, end);
+    return entry === 0 || this.table.word(entry, FIRST_WAITER) === 0 ? 0 : entry;
+  }
+
+  /** Marks an entry to be served; false: it is marked already. */
+  markReady(entry: number): boolean {
+    const state = this.table.word(entry, ENTRY_STATE);
+    if ((state & READY) !== 0) return false;
+    this.table.setWord(entry, ENTRY_STATE, state | READY);
+    return true;
+  }
+
+  unmarkReady(entry: number): void {
+    this.table.setWord(entry, ENTRY_STATE, this.table.word(entry, ENTRY_STATE) & ~READY);
+    this.table.closeIfIdle(entry);
+  }
+
+  /** Does a client stop waiting when the key is removed? */
+  isEndAwaited(entry: number): boolean {
+    return this.table.word(entry, ENTRY_STATE) >= ONE_GROUP_WAITER;
+  }
+
+  /** The key in the keyspace, 0 = absent or expired. */
+  keyOf(entry: number, nowMs: number): number {
+    const { ks } = this.table;
+    const h = this.table.keyOf(entry, this.databaseOf(entry));
+    if (h === 0) return 0;
+    const deadline = ks.deadlineOf(h);
+    return deadline >= 0 && deadline <= nowMs ? 0 : h;
+  }
+
+  databaseOf(entry: number): number {
+    return this.table.word(entry, DB);
+  }
+
+  first(entry: number): number {
+    return this.table.word(entry, FIRST_WAITER);
+  }
+
+  /** The next waiter of another request in the queue. */
+  next(waiter: number): number {
+    const { table } = this;
+    const request = table.word(waiter, REQUEST);
+    do waiter = table.word(waiter, NEXT);
+    while (waiter !== 0 && table.word(waiter, REQUEST) === request);
+    return waiter;
+  }
+
+  kindOf(waiter: number): number {
+    return this.table.word(waiter, KIND);
+  }
+
+  requestOf(waiter: number): number {
+    return this.table.word(waiter, REQUEST);
+  }
+
+  /** Reads a request into `details`. */
+  load(request: number, details: WaiterRequest): void {
+    const { table } = this;
+    details.place = table.word(request, PLACE);
+    details.ticket = table.word(request, TICKET);
+    details.worker = table.word(request, WORKER);
+    details.rowId = table.word(request, COMMAND);
+    details.db = table.word(request, REQUEST_DB);
+    details.options = table.word(request, OPTIONS);
+    details.record = table.word(request, RECORD);
+    details.sessionId = table.word(request, ID_HIGH) * TWO_32 + (table.word(request, ID_LOW) >>> 0);
+  }
+
+  /** Points `args` to the request's arguments in the arena, valid until the request is dropped. */
+  loadArgs(request: number, args: Args): void {
+    const { table } = this;
+    const count = table.word(request, ARGC);
+    args.grow(count);
+    args.buf = this.arena.buf[request >>> 26];
+    args.count = count;
+    args.frameStart = args.frameEnd = -1;
+    args.located = 0;
+    let at = ((request & OFFSET_MASK) << 4) + (HEADER_WORDS + count) * 4;
+    for (let i = 0; i < count; i++) {
+      args.starts[i] = at;
+      at += table.word(request, HEADER_WORDS + i);
+      args.ends[i] = at;
+    }
+  }
+}

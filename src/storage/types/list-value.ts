@@ -1,0 +1,302 @@
+/**
+ * The lists of one shard.
+ *
+ *   encoding 0, "listpack"   root = a compact list, up to the limit of list-max-listpack-size
+ *   encoding 1, "quicklist"  root of a chain of compact lists                                          quick-list.ts
+ *
+ * One list is open at a time (`open`, `create`). After a change, `root` and `encoding` are its new root and encoding, which the caller
+ * stores in the entry. The cursor is at one element: `node` (its compact list) and `at`. A change makes it invalid, unless the method
+ * says otherwise.
+ *
+ * Invariant 1: as in Redis, encoding 0 changes to 1 before the list exceeds the limit (`expect`), and 1 to 0 after a change that leaves a
+ *              single node with half the limit or less (`settle`).
+ * Invariant 2: an empty list exists only within the command that created or emptied it.
+ */
+import type { Arena } from '../../../native-free-shm/arena.ts';
+import { CompactList } from './compact-list.ts';
+import { ElementReader } from './element-reader.ts';
+import { QuickList } from './quick-list.ts';
+import type { SizeLimits } from './size-limits.ts';
+import type { ValueKind } from './value-kind.ts';
+
+export const LIST_ENCODING = { compact: 0, quick: 1 } as const;
+
+const COMPACT = 0;
+const QUICK = 1;
+const EMPTY_BYTES = 7;
+/** Most bytes that a short element may need: a node of its own. */
+const NODE_BYTES = 48;
+/** Most bytes that a change needs besides the new elements: to split, copy and merge nodes. */
+const CHANGE_BYTES = 512 * 1024;
+/** A new list is moved to a shorter block if its block is longer than this many times its bytes. */
+const NEW_LIST_SLACK = 1.2;
+/** Place of the first element of a compact list. */
+const FIRST_PLACE = 6;
+
+export class Lists implements ValueKind {
+  readonly compact: CompactList;
+  readonly quick: QuickList;
+  /** For reading many elements. */
+  readonly reader: ElementReader;
+  /** The open list. */
+  root = 0;
+  encoding: number = COMPACT;
+  /** Reads `node`. */
+  list: CompactList;
+  /** The cursor. */
+  node = 0;
+  at = 0;
+  private readonly arena: Arena;
+
+  constructor(arena: Arena, limits: SizeLimits) {
+    this.arena = arena;
+    this.compact = new CompactList(arena);
+    this.quick = new QuickList(arena, limits);
+    this.reader = new ElementReader(arena);
+    this.list = this.compact;
+  }
+
+  // ---- ValueKind
+
+  encodingName(encoding: number): string {
+    return encoding === COMPACT ? 'listpack' : 'quicklist';
+  }
+
+  count(root: number, encoding: number): number {
+    return encoding === COMPACT ? this.compact.count(root) : this.quick.count(root);
+  }
+
+  freeEffort(root: number, encoding: number): number {
+    return encoding === COMPACT ? 1 : this.quick.nodeCount(root) + 1;
+  }
+
+  releaseStep(root: number, encoding: number, budget: number): boolean {
+    if (encoding !== COMPACT) return this.quick.releaseStep(root, budget);
+    this.arena.release(root);
+    return false;
+  }
+
+  memoryBytes(root: number, encoding: number, samples: number): number {
+    return encoding === COMPACT ? this.arena.blockBytes(root) : this.quick.bytes(root, samples);
+  }
+
+  /** Throws on a broken invariant. For tests and DEBUG. */
+  check(root: number, encoding: number): void {
+    if (encoding === COMPACT) this.compact.check(root);
+    else this.quick.check(root);
+  }
+
+  // ---- the open list
+
+  open(root: number, encoding: number): void {
+    this.root = root;
+    this.encoding = encoding;
+    this.list = encoding === COMPACT ? this.compact : this.quick.nodes;
+  }
+
+  /** Opens a new, empty list for elements of `bytes` bytes in all. `listBytes`: sum of `elementBytes`. */
+  create(elements: number, bytes: number, listBytes: number): void {
+    if (this.quick.exceeds(EMPTY_BYTES + bytes, elements)) this.open(this.quick.create(), QUICK);
+    else this.open(this.compact.create(EMPTY_BYTES + listBytes), COMPACT);
+  }
+
+  length(): number {
+    return this.encoding === COMPACT ? this.compact.count(this.root) : this.quick.count(this.root);
+  }
+
+  /** Most bytes that pushing elements of `bytes` bytes in all may allocate, including a change of encoding. */
+  growthBytes(elements: number, bytes: number): number {
+    return bytes * 2 + elements * NODE_BYTES + CHANGE_BYTES;
+  }
+
+  /** Call after a new list has all its elements: frees memory that `create` reserved for them and integers did not need. */
+  cutNew(): void {
+    const { root, compact } = this;
+    if (this.encoding !== COMPACT || compact.bytes(root) * NEW_LIST_SLACK > this.arena.blockBytes(root)) return;
+    this.root = compact.cut(root);
+  }
+
+  /** Bytes that an element needs in a compact list. */
+  elementBytes(buf: Buffer, start: number, end: number): number {
+    return this.compact.elementBytes(buf, start, end);
+  }
+
+  /** Call before adding elements of `bytes` bytes in all: changes the encoding if the list would exceed the limit. */
+  expect(elements: number, bytes: number): void {
+    if (this.encoding !== COMPACT) return;
+    const { compact, root } = this;
+    if (!this.quick.exceeds(compact.bytes(root) + bytes, compact.count(root) + elements)) return;
+    const chain = this.quick.create();
+    const start = compact.base(root);
+    if (compact.first(root) !== 0)
+      this.quick.appendNode(chain, this.arena.buf[root >>> 26], start, start + compact.bytes(root));
+    this.arena.release(root);
+    this.open(chain, QUICK);
+  }
+
+  /** Call after elements were removed or became shorter: changes the encoding back if the list is small enough. */
+  settle(): void {
+    if (this.encoding === COMPACT) return;
+    const { quick, root } = this;
+    if (quick.nodeCount(root) !== 1) return;
+    const node = quick.first(root);
+    const bytes = quick.nodes.bytes(node);
+    if (!quick.isHalfFilled(bytes, quick.nodes.count(node))) return;
+    this.becomeCompact();
+  }
+
+  /** As `settle`, for a list from a file or payload: the whole limit applies, not half of it. */
+  settleLoaded(): void {
+    const { quick, root } = this;
+    if (this.encoding === COMPACT || quick.nodeCount(root) !== 1) return;
+    const node = quick.first(root);
+    if (!quick.exceeds(quick.nodes.bytes(node), quick.nodes.count(node))) this.becomeCompact();
+  }
+
+  private becomeCompact(): void {
+    const { quick, root, arena } = this;
+    const node = quick.first(root);
+    const bytes = quick.nodes.bytes(node);
+    // normally there is room, as the node is freed below
+    if (!arena.reserve(bytes)) return;
+    const start = quick.nodes.base(node);
+    const list = this.compact.createFrom(arena.buf[node >>> 26], start, start + bytes);
+    quick.releaseStep(root, 1);
+    this.open(list, COMPACT);
+  }
+
+  push(atFront: boolean, buf: Buffer, start: number, end: number): void {
+    if (this.encoding !== COMPACT) this.quick.push(this.root, atFront, buf, start, end);
+    else if (atFront) this.root = this.compact.prepend(this.root, buf, start, end);
+    else this.root = this.compact.append(this.root, buf, start, end);
+  }
+
+  /** Removes `count` elements from `index` on, which must exist. */
+  removeRange(index: number, count: number): void {
+    if (this.encoding !== COMPACT) this.quick.removeRange(this.root, index, count);
+    else if (count > 0) this.root = this.compact.remove(this.root, this.compact.seek(this.root, index), count);
+  }
+
+  /** The same, but does not free many elements at once: returns the root of a quicklist with them, which the caller drops, or 0. */
+  cutRange(index: number, count: number): number {
+    if (this.encoding !== COMPACT) return this.quick.cutRange(this.root, index, count);
+    this.removeRange(index, count);
+    return 0;
+  }
+
+  // ---- the cursor
+
+  /** Moves the cursor to element `index`, from the end if negative; false: there is none. */
+  seek(index: number): boolean {
+    if (this.encoding === COMPACT) {
+      this.node = this.root;
+      this.at = this.compact.seek(this.root, index);
+      return this.at !== 0;
+    }
+    const count = this.quick.count(this.root);
+    if (index < 0) index += count;
+    if (index < 0 || index >= count) return false;
+    this.quick.seek(this.root, index);
+    this.node = this.quick.node;
+    this.at = this.quick.at;
+    return true;
+  }
+
+  /** Moves the cursor to the next element; false: there is none. */
+  next(): boolean {
+    this.at = this.list.next(this.node, this.at);
+    return this.at !== 0 || this.nextNode();
+  }
+
+  /** Moves the cursor to the first element of the next node; false: there is none. */
+  nextNode(): boolean {
+    if (this.encoding === COMPACT) return false;
+    this.node = this.quick.next(this.node);
+    this.at = FIRST_PLACE;
+    return this.node !== 0;
+  }
+
+  prev(): boolean {
+    this.at = this.list.prev(this.node, this.at);
+    if (this.at !== 0) return true;
+    if (this.encoding === COMPACT) return false;
+    this.node = this.quick.prev(this.node);
+    if (this.node === 0) return false;
+    this.at = this.list.last(this.node);
+    return true;
+  }
+
+  /** Loads the element at the cursor into the registers of `list` (vBuf, vStart, vEnd …). */
+  load(): void {
+    this.list.read(this.node, this.at);
+  }
+
+  equals(buf: Buffer, start: number, end: number): boolean {
+    return this.list.equals(this.node, this.at, buf, start, end);
+  }
+
+  /** Moves the cursor to the first element from here on that equals buf[start, end); false: there is none. */
+  find(buf: Buffer, start: number, end: number): boolean {
+    for (;;) {
+      const at = this.list.find(this.node, this.at, buf, start, end, 0);
+      if (at !== 0) {
+        this.at = at;
+        return true;
+      }
+      if (!this.nextNode()) return false;
+    }
+  }
+
+  /** Number of elements from the cursor to `at`, a place in the same node that is not before it. */
+  distance(at: number): number {
+    let elements = 0;
+    for (let place = this.at; place !== at; place = this.list.next(this.node, place)) elements++;
+    return elements;
+  }
+
+  /** Inserts after or before the element at the cursor. The bytes must not be in this list. */
+  insert(after: boolean, buf: Buffer, start: number, end: number): void {
+    const { node, at, compact } = this;
+    if (this.encoding === COMPACT)
+      this.root = compact.insert(node, after ? compact.next(node, at) : at, buf, start, end);
+    else this.quick.insert(this.root, node, at, after, buf, start, end);
+  }
+
+  /** Replaces the element at the cursor. The bytes must not be in this list. */
+  replace(buf: Buffer, start: number, end: number): void {
+    if (this.encoding === COMPACT) this.root = this.compact.replace(this.node, this.at, buf, start, end);
+    else this.quick.replace(this.root, this.node, this.at, buf, start, end);
+  }
+
+  /** Removes the element at the cursor and moves the cursor to the next one; false: there is none. */
+  remove(): boolean {
+    const { compact, quick } = this;
+    if (this.encoding === COMPACT) {
+      this.node = this.root = compact.remove(this.node, this.at);
+      return !compact.atEnd(this.root, this.at);
+    }
+    quick.removeAt(this.root, this.node, this.at, 1);
+    this.node = quick.node;
+    this.at = quick.at;
+    return this.node !== 0;
+  }
+
+  /** Removes the element at the cursor and moves the cursor to the previous one; false: there is none. */
+  removeBackwards(): boolean {
+    const { node, at, list } = this;
+    const isLastOfNode = list.next(node, at) === 0;
+    const isThere = this.prev();
+    const before = this.node;
+    const beforeAt = this.at;
+    this.node = node;
+    this.at = at;
+    const isBehind = this.remove();
+    if (!isThere) return false;
+    // its offset is the same; its node may have another handle, if the removed element was in it
+    if (before !== node) this.node = before;
+    else if (this.encoding !== COMPACT && isLastOfNode)
+      this.node = isBehind ? this.quick.prev(this.node) : this.quick.last(this.root);
+    this.at = beforeAt;
+    return true;
+  }
+}

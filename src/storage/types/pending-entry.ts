@@ -1,0 +1,84 @@
+/**
+ * The block of a pending entry (stream-pending.ts).
+ *
+ *   32 bytes  | id, 4 words | consumer | delivered ms, low | ms high, 16 bits; times high, 16 bits | times, low |
+ *
+ * `delivered`: when it was last delivered; `times`: how often. Both have 48 bits; greater numbers are stored as the maximum.
+ *
+ * XNACK takes an entry from its consumer. A nacked entry has no consumer (0), and in place of the time the number of its XNACK.
+ */
+import type { Arena } from '../../../native-free-shm/arena.ts';
+import type { StreamId } from './stream-id.ts';
+
+const OFFSET_MASK = 0x3ffffff;
+export const PENDING_BYTES = 32;
+export const PENDING_CONSUMER = 4;
+export const PENDING_MS_LOW = 5;
+export const PENDING_HIGHS = 6;
+export const PENDING_TIMES_LOW = 7;
+const TWO_32 = 4294967296;
+const TWO_48 = 2 ** 48;
+const MAX_48 = TWO_48 - 1;
+/** The greatest number of deliveries. It stands for 2^63 - 1, the greatest one of Redis. */
+export const MAX_TIMES = MAX_48;
+
+export class PendingEntries {
+  private readonly arena: Arena;
+
+  constructor(arena: Arena) {
+    this.arena = arena;
+  }
+
+  loadId(entry: number, id: StreamId): void {
+    id.load(this.arena.i32[entry >>> 26], (entry & OFFSET_MASK) << 2);
+  }
+
+  /** 0: it is nacked. */
+  consumerOf(entry: number): number {
+    return this.arena.i32[entry >>> 26][((entry & OFFSET_MASK) << 2) + PENDING_CONSUMER];
+  }
+
+  /** As `write`. */
+  setConsumer(entry: number, consumer: number): void {
+    this.arena.i32[entry >>> 26][((entry & OFFSET_MASK) << 2) + PENDING_CONSUMER] = consumer;
+  }
+
+  private timeOrNumber(entry: number): number {
+    const words = this.arena.i32[entry >>> 26];
+    const at = (entry & OFFSET_MASK) << 2;
+    return (words[at + PENDING_HIGHS] & 0xffff) * TWO_32 + (words[at + PENDING_MS_LOW] >>> 0);
+  }
+
+  /** Orders entries by the time of their delivery: nacked ones are before all others, in the order in which they were nacked. */
+  timeKey(entry: number): number {
+    const time = this.timeOrNumber(entry);
+    return this.consumerOf(entry) === 0 ? time - TWO_48 : time;
+  }
+
+  /** Unix ms; 0 for a nacked entry: it is idle long enough for every consumer. */
+  deliveredMs(entry: number): number {
+    return this.consumerOf(entry) === 0 ? 0 : this.timeOrNumber(entry);
+  }
+
+  /** Was the entry delivered at least `minIdleMs` ago? */
+  isIdle(entry: number, nowMs: number, minIdleMs: number): boolean {
+    return this.consumerOf(entry) === 0 || nowMs - this.timeOrNumber(entry) >= minIdleMs;
+  }
+
+  times(entry: number): number {
+    const words = this.arena.i32[entry >>> 26];
+    const at = (entry & OFFSET_MASK) << 2;
+    return (words[at + PENDING_HIGHS] >>> 16) * TWO_32 + (words[at + PENDING_TIMES_LOW] >>> 0);
+  }
+
+  /** The caller has called willChange, or the block is new. `time`: unix ms, or the number of the XNACK. */
+  write(entry: number, time: number, times: number): void {
+    const words = this.arena.i32[entry >>> 26];
+    const at = (entry & OFFSET_MASK) << 2;
+    const ms = Math.min(time, MAX_48);
+    const count = Math.min(times, MAX_48);
+    words[at + PENDING_MS_LOW] = ms >>> 0;
+    words[at + PENDING_HIGHS] = Math.floor(ms / TWO_32) | (Math.floor(count / TWO_32) << 16);
+    words[at + PENDING_TIMES_LOW] = count >>> 0;
+  }
+}

@@ -1,0 +1,280 @@
+/**
+ * Entries that a group has delivered and that are not acknowledged.
+ *
+ * Each entry (pending-entry.ts) is in two trees, ordered by id: that of the group (`tree`) and that of its consumer (`own`); a nacked one
+ * only in the first. A third tree can have those of the group in the order of time (pending-by-time.ts).
+ *
+ * Words of a group's block (stream-group.ts) that belong to this file: GROUP_PENDING, GROUP_BY_TIME, GROUP_NACKED, GROUP_NACKS_F64.
+ */
+import type { Arena } from '../../../native-free-shm/arena.ts';
+import { OrderedTree } from '../../../native-free-shm/ordered-tree.ts';
+import { PendingByTime } from './pending-by-time.ts';
+import { PENDING_BYTES, PendingEntries } from './pending-entry.ts';
+import { IdOrder, type StreamId } from './stream-id.ts';
+
+const OFFSET_MASK = 0x3ffffff;
+export const GROUP_PENDING = 8;
+/** Root of the tree in the order of time; 0: the group has none. */
+export const GROUP_BY_TIME = 11;
+/** How many pending entries have no consumer. */
+export const GROUP_NACKED = 12;
+/** Number of the last XNACK. */
+const GROUP_NACKS_F64 = 7;
+/** In place of a consumer, while the group is read from RDB. No consumer has this handle. */
+const UNASSIGNED = -1;
+
+export class StreamPending {
+  readonly tree: OrderedTree;
+  readonly own: OrderedTree;
+  readonly entries: PendingEntries;
+  readonly byTime: PendingByTime;
+  private readonly arena: Arena;
+  private readonly order: IdOrder;
+
+  constructor(arena: Arena) {
+    this.arena = arena;
+    this.order = new IdOrder(arena);
+    this.tree = new OrderedTree(arena, this.order);
+    this.own = new OrderedTree(arena, this.order);
+    this.entries = new PendingEntries(arena);
+    this.byTime = new PendingByTime(arena, this.entries);
+  }
+
+  private groupWord(group: number, word: number): number {
+    return this.arena.i32[group >>> 26][((group & OFFSET_MASK) << 2) + word];
+  }
+
+  treeOf(group: number): number {
+    return this.groupWord(group, GROUP_PENDING);
+  }
+
+  /** Most bytes that `entries` deliveries may allocate. `own`: the consumer's tree, 0: a new one. */
+  growthBytes(entries: number, group: number, own: number): number {
+    const byTime = this.byTimeOf(group);
+    return (
+      entries * PENDING_BYTES +
+      this.tree.growthBytes(entries, this.treeOf(group)) +
+      this.own.growthBytes(entries, own) +
+      (byTime === 0 ? 0 : this.byTime.tree.growthBytes(entries, byTime))
+    );
+  }
+
+  /** The pending entry with this id in a group's tree, or 0. */
+  find(tree: number, id: StreamId): number {
+    this.order.probe.copy(id);
+    if (!this.tree.seek(tree, id.treeKey(), false)) return 0;
+    const entry = this.tree.entry();
+    return id.compareWith(this.arena.i32[entry >>> 26], (entry & OFFSET_MASK) << 2) === 0 ? entry : 0;
+  }
+
+  /** Moves the cursor of `this.tree` to the first entry from this id on; false: there is none. `tree`: of a group or a consumer. */
+  seek(tree: number, id: StreamId): boolean {
+    this.order.probe.copy(id);
+    return this.tree.seek(tree, id.treeKey(), false);
+  }
+
+  /** The number of pending entries with ids from `first` to `last`. */
+  countFrom(tree: number, first: StreamId, last: StreamId): number {
+    if (!this.seek(tree, first)) return 0;
+    const before = this.tree.rank(tree);
+    this.order.probe.copy(last);
+    const isMore = this.tree.seek(tree, last.treeKey(), true);
+    return (isMore ? this.tree.rank(tree) : this.tree.count(tree)) - before;
+  }
+
+  /** Adds an entry that is not pending yet. */
+  add(group: number, own: number, consumer: number, id: StreamId, deliveredMs: number, times: number): number {
+    const key = id.treeKey();
+    const entry = this.insert(group, id, key);
+    this.own.insert(own, key, entry);
+    this.entries.setConsumer(entry, consumer);
+    this.entries.write(entry, deliveredMs, times);
+    const byTime = this.byTimeOf(group);
+    if (byTime !== 0) this.byTime.put(byTime, entry);
+    return entry;
+  }
+
+  /** Adds an entry without a consumer, behind all others that have none. The group must have the order of time. */
+  addNacked(group: number, id: StreamId, times: number): void {
+    this.writeNacked(group, this.insert(group, id, id.treeKey()), times);
+  }
+
+  /** A new entry in the group's tree. The probe is its id then. */
+  private insert(group: number, id: StreamId, key: number): number {
+    const entry = this.arena.allocate(PENDING_BYTES);
+    id.store(this.arena.i32[entry >>> 26], (entry & OFFSET_MASK) << 2);
+    this.order.probe.copy(id);
+    this.tree.insert(this.treeOf(group), key, entry);
+    return entry;
+  }
+
+  /** An entry is delivered again. `fromOwn`, `toOwn`: the trees of its present consumer, 0: none, and of the new one, `consumer`. */
+  deliver(
+    group: number,
+    entry: number,
+    fromOwn: number,
+    toOwn: number,
+    consumer: number,
+    deliveredMs: number,
+    times: number,
+  ): void {
+    this.byTime.take(this.byTimeOf(group), entry);
+    this.arena.willChange(entry);
+    if (fromOwn !== toOwn) {
+      this.leaveConsumer(group, fromOwn, entry);
+      this.own.insert(toOwn, this.order.probe.treeKey(), entry);
+      this.entries.setConsumer(entry, consumer);
+    }
+    this.entries.write(entry, deliveredMs, times);
+    this.byTime.put(this.byTimeOf(group), entry);
+  }
+
+  /** Takes an entry from its consumer, whose tree is `own`, 0: it has none. The group must have the order of time. */
+  nack(group: number, entry: number, own: number, times: number): void {
+    this.byTime.take(this.byTimeOf(group), entry);
+    this.leaveConsumer(group, own, entry);
+    this.arena.willChange(entry);
+    this.writeNacked(group, entry, times);
+  }
+
+  private writeNacked(group: number, entry: number, times: number): void {
+    const { arena } = this;
+    arena.willChange(group);
+    const number = ++arena.f64[group >>> 26][((group & OFFSET_MASK) << 1) + GROUP_NACKS_F64];
+    arena.i32[group >>> 26][((group & OFFSET_MASK) << 2) + GROUP_NACKED]++;
+    this.entries.setConsumer(entry, 0);
+    this.entries.write(entry, number, times);
+    this.byTime.put(this.byTimeOf(group), entry);
+  }
+
+  /** Removes an entry from the tree of its consumer; 0: it has none. The probe is its id then. */
+  private leaveConsumer(group: number, own: number, entry: number): void {
+    const { probe } = this.order;
+    this.entries.loadId(entry, probe);
+    if (own === 0) {
+      this.arena.willChange(group);
+      this.arena.i32[group >>> 26][((group & OFFSET_MASK) << 2) + GROUP_NACKED]--;
+    } else if (this.own.remove(own, probe.treeKey()) !== entry) {
+      throw new Error('stream: an entry is not pending with its consumer');
+    }
+  }
+
+  /** An entry is no longer pending. `own`: the tree of its consumer, 0: it has none. */
+  remove(group: number, own: number, entry: number): void {
+    this.byTime.take(this.byTimeOf(group), entry);
+    this.leaveConsumer(group, own, entry);
+    if (this.tree.remove(this.treeOf(group), this.order.probe.treeKey()) !== entry)
+      throw new Error('stream: a pending entry is missing in the tree of its group');
+    this.arena.release(entry);
+  }
+
+  /** Removes all pending entries of a consumer, and frees its tree. */
+  removeAllOf(group: number, own: number): void {
+    const { order, arena } = this;
+    const tree = this.treeOf(group);
+    if (this.own.first(own)) {
+      do {
+        const entry = this.own.entry();
+        this.byTime.take(this.byTimeOf(group), entry);
+        this.entries.loadId(entry, order.probe);
+        this.tree.remove(tree, order.probe.treeKey());
+        arena.release(entry);
+      } while (this.own.next());
+    }
+    while (this.own.releaseStep(own, 1024));
+  }
+
+  /** Frees up to `budget` entries from rank `from` on, without changing the tree. Returns how many. */
+  releaseEntries(tree: number, from: number, budget: number): number {
+    if (!this.tree.seekRank(tree, from)) return 0;
+    let freed = 0;
+    do {
+      this.arena.release(this.tree.entry());
+      freed++;
+    } while (freed < budget && this.tree.next());
+    return freed;
+  }
+
+  // ---- RDB lists the entries of a group first, and their consumers later
+
+  /** Adds an entry that is not pending yet. The group must not be used until `assign` or `assignNacked` has taken it. */
+  addUnassigned(group: number, id: StreamId, deliveredMs: number, times: number): void {
+    const entry = this.insert(group, id, id.treeKey());
+    this.entries.setConsumer(entry, UNASSIGNED);
+    this.entries.write(entry, deliveredMs, times);
+  }
+
+  /** 0: there is none with this id. */
+  findUnassigned(group: number, id: StreamId): number {
+    const entry = this.find(this.treeOf(group), id);
+    return entry !== 0 && this.entries.consumerOf(entry) === UNASSIGNED ? entry : 0;
+  }
+
+  /** `own`: the tree of `consumer`. */
+  assign(entry: number, own: number, consumer: number): void {
+    const { probe } = this.order;
+    this.entries.loadId(entry, probe);
+    this.own.insert(own, probe.treeKey(), entry);
+    this.arena.willChange(entry);
+    this.entries.setConsumer(entry, consumer);
+  }
+
+  /** As `addNacked`. */
+  assignNacked(group: number, entry: number): void {
+    this.byTime.take(this.byTimeOf(group), entry);
+    this.arena.willChange(entry);
+    this.writeNacked(group, entry, this.entries.times(entry));
+  }
+
+  // ---- the order of time
+
+  /** Root of the tree in the order of time; 0: the group has none. */
+  byTimeOf(group: number): number {
+    return this.groupWord(group, GROUP_BY_TIME);
+  }
+
+  /** Most bytes that `openByTime` and `more` deliveries after it may allocate for that tree; 0: it is there. */
+  byTimeBytes(group: number, more: number): number {
+    const count = this.tree.count(this.treeOf(group));
+    return this.byTimeOf(group) === 0 ? this.byTime.tree.growthBytes(count + more, 0) : 0;
+  }
+
+  /** The same root, after making the tree if there is none. */
+  openByTime(group: number): number {
+    const present = this.byTimeOf(group);
+    if (present !== 0) return present;
+    const root = this.byTime.create(this.treeOf(group));
+    this.arena.willChange(group);
+    return (this.arena.i32[group >>> 26][((group & OFFSET_MASK) << 2) + GROUP_BY_TIME] = root);
+  }
+
+  // ---- sizes and checks
+
+  entriesBytes(entries: number): number {
+    return entries * PENDING_BYTES;
+  }
+
+  /** Throws if an entry in a consumer's tree belongs to another consumer. Returns the number of entries. */
+  checkOwn(own: number, consumer: number): number {
+    let count = 0;
+    this.own.check(own, (_key, entry) => {
+      if (this.entries.consumerOf(entry) !== consumer) throw new Error('stream: a pending entry with another consumer');
+      count++;
+    });
+    return count;
+  }
+
+  /** Throws if a group's trees are damaged, or if its consumers do not have `owned` entries. */
+  check(group: number, owned: number): void {
+    let nacked = 0;
+    this.tree.check(this.treeOf(group), (key, entry) => {
+      this.entries.loadId(entry, this.order.probe);
+      if (this.order.probe.treeKey() !== key) throw new Error('stream: a pending entry under another key');
+      if (this.entries.consumerOf(entry) === 0) nacked++;
+    });
+    const count = this.tree.count(this.treeOf(group));
+    if (nacked !== this.groupWord(group, GROUP_NACKED)) throw new Error('stream: wrong number of nacked entries');
+    if (count !== owned + nacked) throw new Error('stream: a pending entry is missing in the tree of its consumer');
+    if (this.byTimeOf(group) !== 0) this.byTime.check(this.byTimeOf(group), count);
+  }
+}

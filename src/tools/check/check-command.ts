@@ -1,0 +1,224 @@
+/** `skein check <file …>`: verifies files of a data set. On request it runs their records, cuts off a torn end, and skips bad records. */
+
+import { readSync } from 'node:fs';
+import { totalmem } from 'node:os';
+import { basename, dirname, join, resolve } from 'node:path';
+import { raftFolder } from '../../config/settings-raft.ts';
+import { OPEN, realDirectory, systemFiles } from '../../env/files.ts';
+import { checkNodeFolder } from '../../features/raft/store/folder-check.ts';
+import { IDENTITY_FILE } from '../../features/raft/store/node-identity.ts';
+import { claimFolder } from '../../server/persistence/folder-claim.ts';
+import { loadableCommand } from '../../server/persistence/redis-records.ts';
+import { DamageError } from '../../storage/files/damage.ts';
+import { DataSetError, TOP_MANIFEST } from '../../storage/files/data-set.ts';
+import { type CheckedFile, checkFile, type RecordValidators } from '../../storage/files/file-check.ts';
+import { LostDurableDataError } from '../../storage/files/greatest-cut.ts';
+import { NoRoomForFileError } from '../../storage/files/rdb-load.ts';
+import type { ValueValidator } from '../../storage/files/rdb-survey.ts';
+import { RdbValueReader, READ } from '../../storage/keyspace/rdb-value-reader.ts';
+import { ShardAccess } from '../../storage/shard/shard-access.ts';
+import { arenaRoom, createSharedMemory } from '../../storage/shard/shared-memory.ts';
+import { DamagedRdbError } from '../../storage/types/rdb-reader.ts';
+import { replayDataSet } from './data-set-replay.ts';
+import { replayMember } from './member-replay.ts';
+import { type Replayed, ReplayRefusedError } from './trial-replay.ts';
+
+/** Thread number in the temporary memory that values are read into. */
+const THREAD = 1;
+const BLOCKS_PER_STEP = 4096;
+
+const USAGE = `Usage: skein check [--replay] [--fix] [--yes] [--databases <number>] <file> ...
+
+Verifies append-only files (of Skein and of Redis), RDB files, and manifests with all files that they name. For a folder it
+verifies the manifests in it, or else its RDB files and its appendonlydir or raft. Exit status 0: all files are valid.
+  --replay      also run the records of a data set of Skein or of a Raft member, and list those that cannot be applied.
+                This needs as much memory as the server
+  --fix         cut off the torn end of a last file, and skip the records that --replay finds, after asking.
+                The files with skipped records are kept. A Raft member that skips records becomes a new group
+  --yes         do not ask
+  --databases   the setting of a single server, if it is not 16
+Stop the server first. Without --replay, two faults are found only when a server starts: a key that occurs twice in an RDB file,
+and a record that cannot be applied.
+`;
+
+interface Options {
+  paths: string[];
+  replay: boolean;
+  fix: boolean;
+  yes: boolean;
+  databases: number | null;
+}
+
+/** Returns the exit status. */
+export function runCheck(args: readonly string[]): number {
+  if (args.includes('--help') || args.includes('-h')) {
+    process.stdout.write(USAGE);
+    return 0;
+  }
+  const options = parse(args);
+  if (options === null) {
+    process.stderr.write(USAGE);
+    return 1;
+  }
+  const validators = { record: loadableCommand, value: valueValidator() };
+  let allValid = true;
+  for (const path of options.paths) {
+    try {
+      allValid = checkPath(path, validators, options) && allValid;
+    } catch (error) {
+      if (!(error instanceof Error && 'syscall' in error)) throw error;
+      process.stdout.write(`${path}: ${error.message}\n`);
+      allValid = false;
+    }
+  }
+  process.stdout.write(allValid ? 'All files are valid\n' : 'Not all files are valid\n');
+  return allValid ? 0 : 1;
+}
+
+/** Checks what an argument names, and prints the results. Returns true if all of it is valid now. Throws system errors. */
+function checkPath(path: string, validators: RecordValidators, options: Options): boolean {
+  const files = filesOf(resolve(path));
+  if (files.length === 0) return complain(`${path}: this folder has no manifest and no RDB file`);
+  const folders = files.map(replayableFolder).filter((folder) => folder !== null);
+  for (const folder of options.fix ? folders : []) {
+    const inUse = claimFolder({ parent: dirname(folder), folder }, { atExit() {} });
+    if (inUse !== null) return complain(`${folder} is in use by a server. Stop it first.`);
+  }
+  let isValid = true;
+  for (const file of files)
+    for (const checked of check(file, validators)) isValid = report(checked, options) && isValid;
+  if (options.replay && folders.length === 0 && !files.every((file) => file.endsWith('.rdb')))
+    return complain(`${path}: --replay needs the whole folder of a data set of Skein, or of a Raft member`);
+  for (const folder of folders) {
+    if (options.replay || options.fix) isValid = checkRecords(folder, options) && isValid;
+    else process.stdout.write(`${folder}\n  its records were not run: --replay does that\n`);
+  }
+  return isValid;
+}
+
+function complain(line: string): false {
+  process.stdout.write(`${line}\n`);
+  return false;
+}
+
+/** Returns the folder of the data set or Raft member for which `file` stands, or null. */
+function replayableFolder(file: string): string | null {
+  if (isNodeFolder(file)) return file;
+  return basename(file) === TOP_MANIFEST ? dirname(file) : null;
+}
+
+/** Runs the records in `folder`, prints those that fail and, if requested, skips them for good. Returns true if none fails now. */
+function checkRecords(folder: string, options: Options): boolean {
+  process.stdout.write(`${folder}\n`);
+  try {
+    const replayed = isNodeFolder(folder) ? replayMember(folder) : replayDataSet(folder, options.databases);
+    return reportReplay(replayed, options);
+  } catch (error) {
+    const expected = [ReplayRefusedError, DamageError, DataSetError, LostDurableDataError, NoRoomForFileError];
+    if (!expected.some((kind) => error instanceof kind)) throw error;
+    return complain(`  NOT VALID: ${(error as Error).message}`);
+  }
+}
+
+function reportReplay({ skipped, plan, fix }: Replayed, options: Options): boolean {
+  if (skipped.length === 0) {
+    process.stdout.write('  all records can be applied\n');
+    return true;
+  }
+  process.stdout.write(`  NOT VALID: records that cannot be applied: ${skipped.length}\n`);
+  for (const { path, offset, message } of skipped) process.stdout.write(`    ${path}, byte ${offset}: ${message}\n`);
+  process.stdout.write(
+    '  --fix skips them. Their changes are lost, so their keys may differ from what clients have seen. All other records count, also\n' +
+      `  those of the same transactions. ${plan}\n`,
+  );
+  if (!options.fix || (!options.yes && !isConfirmed('  Skip these records? [y/N]: '))) return false;
+  process.stdout.write(`  Successfully skipped records: ${skipped.length}. ${fix()}\n`);
+  return true;
+}
+
+function check(path: string, validators: RecordValidators): Iterable<CheckedFile> {
+  const checkOne = (file: string) => checkFile(systemFiles, file, validators);
+  return isNodeFolder(path) ? checkNodeFolder(systemFiles, path, checkOne) : checkOne(path);
+}
+
+function isNodeFolder(path: string): boolean {
+  return systemFiles.exists(join(path, IDENTITY_FILE));
+}
+
+/** Reads a value like a start does, into temporary memory, and frees it. */
+function valueValidator(): ValueValidator {
+  const arenaBytes = arenaRoom(totalmem());
+  const shared = createSharedMemory({ shards: 1, workers: 1, databases: 1, arenaBytes, hashKey: [1, 2] });
+  const [space] = new ShardAccess(shared, THREAD, THREAD).spaces;
+  const { values } = space;
+  const reader = new RdbValueReader(space);
+  return (rdbType, from) => {
+    const outcome = reader.read(rdbType, from);
+    const { type, root, encoding } = reader;
+    if (outcome === READ.ok && root !== 0) values.drop(type, root, encoding);
+    while (values.freeStep(BLOCKS_PER_STEP));
+    if (outcome === READ.damaged) throw reader.damage!;
+    if (outcome === READ.noRoom) throw new DamagedRdbError('a value that is larger than the memory of a shard');
+  };
+}
+
+/** The files to check for `path`: of a folder of append-only files its manifests; of a server's `dir` those, and its RDB files. */
+function filesOf(path: string): string[] {
+  if (realDirectory(path) === null || isNodeFolder(path)) return [path];
+  if (isNodeFolder(raftFolder(path))) return [raftFolder(path), ...pathsIn(path, '.rdb')];
+  const manifests = pathsIn(path, '.manifest');
+  if (manifests.length > 0) return manifests;
+  const journals = join(path, 'appendonlydir');
+  return [...pathsIn(path, '.rdb'), ...(realDirectory(journals) === null ? [] : pathsIn(journals, '.manifest'))];
+}
+
+function pathsIn(folder: string, ending: string): string[] {
+  const names = systemFiles.list(folder).filter((name) => name.endsWith(ending));
+  return names.map((name) => join(folder, name));
+}
+
+function parse(args: readonly string[]): Options | null {
+  const options: Options = { paths: [], replay: false, fix: false, yes: false, databases: null };
+  for (let i = 0; i < args.length; i++) {
+    const arg = args[i];
+    if (arg === '--fix') options.fix = true;
+    else if (arg === '--replay') options.replay = true;
+    else if (arg === '--databases' && /^[1-9]\d{0,8}$/.test(args[i + 1] ?? '')) options.databases = Number(args[++i]);
+    else if (arg === '--yes') options.yes = true;
+    else if (arg.startsWith('-')) return null;
+    else options.paths.push(arg);
+  }
+  return options.paths.length === 0 ? null : options;
+}
+
+/** Prints the result and, if requested, cuts the file. Returns true if the file is now valid. */
+function report({ path, lines, problem, advice, cutTo }: CheckedFile, { fix, yes }: Options): boolean {
+  process.stdout.write(`${path}\n${lines.map((line) => `  ${line}\n`).join('')}`);
+  process.stdout.write(problem === '' ? '  valid\n' : `  NOT VALID: ${problem}\n`);
+  if (problem === '') return true;
+  if (advice !== '') process.stdout.write(`  ${advice}\n`);
+  if (cutTo < 0 || !fix) {
+    if (cutTo >= 0) process.stdout.write(`  --fix cuts it to ${cutTo} bytes\n`);
+    return false;
+  }
+  if (!yes && !isConfirmed(`  Cut ${path} to ${cutTo} bytes? [y/N]: `)) return false;
+  cut(path, cutTo);
+  process.stdout.write(`  Successfully truncated to ${cutTo} bytes\n`);
+  return true;
+}
+
+function cut(path: string, bytes: number): void {
+  const fd = systemFiles.open(path, OPEN.update);
+  try {
+    systemFiles.truncate(fd, bytes);
+    systemFiles.syncData(fd);
+  } finally {
+    systemFiles.close(fd);
+  }
+}
+
+function isConfirmed(question: string): boolean {
+  process.stdout.write(question);
+  const answer = Buffer.alloc(16);
+  return /^y(es)?\s*$/i.test(answer.toString('latin1', 0, readSync(0, answer)));
+}

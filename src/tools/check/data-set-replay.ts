@@ -1,0 +1,93 @@
+/** `skein check --replay` for the data set of a single server. */
+import { dirname } from 'node:path';
+import { HalfAppliedError, NO_SUCH_DATABASE } from '../../engine/dispatch/record-errors.ts';
+import { readWhole, systemFiles } from '../../env/files.ts';
+import type { Args } from '../../resp/args.ts';
+import { JournalRecords } from '../../server/persistence/journal-records.ts';
+import { manifestFileName, rdbBaseFileName } from '../../storage/files/aof-manifest.ts';
+import { BadRecordError } from '../../storage/files/damage.ts';
+import {
+  beginMaking,
+  type DataSet,
+  dropUnfinished,
+  finishMaking,
+  type Place,
+  parseTopManifest,
+  shardFolderName,
+  TOP_MANIFEST,
+} from '../../storage/files/data-set.ts';
+import { isRdbFile } from '../../storage/files/rdb-file-reader.ts';
+import { filesToReplay } from '../../storage/files/recovery.ts';
+import { knowsRedisFiles } from '../../storage/files/redis-files.ts';
+import { type FileRange, replaySteps } from '../../storage/files/replay.ts';
+import { OfflineData } from './offline-data.ts';
+import { type Replayed, ReplayRefusedError, replayByTrial, type Trial } from './trial-replay.ts';
+
+const DEFAULT_DATABASES = 16;
+
+/**
+ * Runs the records of the data set in `folder` as a start does. `databases`: the server's setting, or null if the operator has not given
+ * it. Throws ReplayRefusedError, and the errors of a start.
+ */
+export function replayDataSet(folder: string, databases: number | null): Replayed {
+  const place = placeOfFolder(folder);
+  const manifest = `${folder}/${TOP_MANIFEST}`;
+  const dataSet = parseTopManifest(manifest, readWhole(systemFiles, manifest));
+  const shardFiles = filesToReplay(place, dataSet);
+  return replayByTrial((trial) => {
+    const data = new OfflineData(dataSet, databases ?? DEFAULT_DATABASES);
+    for (const [shard, files] of shardFiles.entries()) for (const file of files) replayFile(data, shard, file, trial);
+    const beyond = databases === null && trial.skipped.find(({ message }) => message.includes(NO_SUCH_DATABASE));
+    if (beyond) throw new ReplayRefusedError(`${beyond.message}. Give the setting of the server with --databases`);
+    return {
+      skipped: trial.skipped,
+      plan: 'It writes a new data set without them, and keeps the old files.',
+      fix: () => replaceFiles(place, dataSet, data),
+    };
+  });
+}
+
+/** The names of the files tell the setting appendfilename. */
+function placeOfFolder(folder: string): Place {
+  const ending = manifestFileName('');
+  const names = systemFiles.list(`${folder}/${shardFolderName(0)}`);
+  const manifest = names.find((name) => name.endsWith(ending) && !name.startsWith('temp-'));
+  if (manifest === undefined) throw new ReplayRefusedError(`${folder}/${shardFolderName(0)} has no manifest`);
+  return { files: systemFiles, parent: dirname(folder), folder, prefix: manifest.slice(0, -ending.length) };
+}
+
+function replayFile(data: OfflineData, shard: number, file: FileRange, trial: Trial): void {
+  const { path } = file;
+  if (isRdbFile(systemFiles, path)) return data.loadRdb(path, { first: shard, end: shard + 1 });
+  const records = new JournalRecords(data.executor, data.access, shard);
+  const apply = (db: number, args: Args, offset: number): boolean => {
+    try {
+      return trial.skipsSpoiler(path, offset) || records.apply(db, args, path, offset);
+    } catch (error) {
+      if (!(error instanceof BadRecordError)) throw error;
+      if (error.cause instanceof HalfAppliedError) trial.abandon(path, offset, error.problem);
+      trial.skip(path, offset, error.problem);
+      return true;
+    }
+  };
+  const steps = replaySteps(systemFiles, [file], { apply, progress() {} });
+  while (!steps.next().done);
+}
+
+/** A crash leaves the old data set or the new one. The new one has another id, so replicas get a full sync. */
+function replaceFiles(place: Place, dataSet: DataSet, data: OfflineData): string {
+  // A new data set would count such files as taken over, and no start would ask about them again.
+  if (!knowsRedisFiles(place))
+    throw new ReplayRefusedError(`${place.folder} has files of Redis that were not taken over. Move them away first`);
+  const base = { name: rdbBaseFileName(place.prefix, 1), sequence: 1 };
+  try {
+    const folders = beginMaking(place, dataSet.shards);
+    for (const [shard, folder] of folders.entries())
+      data.saveRdb(`${folder}/${base.name}`, { first: shard, end: shard + 1 });
+    const { aside } = finishMaking(place, dataSet, new Array(dataSet.shards).fill(base));
+    return `The old files are in ${aside}.`;
+  } catch (error) {
+    dropUnfinished(place);
+    throw error;
+  }
+}

@@ -1,0 +1,152 @@
+/**
+ * `skein check --replay` for the files of a Raft member. Its fix is a rescue (group-rescue.ts) with new snapshots, in an order that
+ * allows a second run after a crash:
+ *
+ *   1 copy the files   2 take a new group id, so that no old member sees other data   3 replace the logs that have bad records by snapshots
+ *
+ * The next start completes the rescue, because only it knows the address of the member.
+ */
+import { constants, copyFileSync, linkSync, mkdirSync, readdirSync } from 'node:fs';
+import { dirname } from 'node:path';
+import { HalfAppliedError } from '../../engine/dispatch/record-errors.ts';
+import { systemClock } from '../../env/clock.ts';
+import { OPEN, systemFiles } from '../../env/files.ts';
+import { randomHex } from '../../env/random.ts';
+import type { ShardRange } from '../../features/raft/core/raft-types.ts';
+import { RoundApplier } from '../../features/raft/data/round-applier.ts';
+import { isRegionFilled, restoreLog } from '../../features/raft/driver/restore-log.ts';
+import { shardsOfRegion } from '../../features/raft/region-layout.ts';
+import { FileStore, readSnapshot } from '../../features/raft/store/file-store.ts';
+import { roundsAfter } from '../../features/raft/store/log-scan.ts';
+import {
+  type NodeIdentity,
+  newGroupKeys,
+  readIdentity,
+  regionFolder,
+  storedRegions,
+  writeIdentity,
+} from '../../features/raft/store/node-identity.ts';
+import { blockingDisk } from '../../features/raft/store/store-disk.ts';
+import { OfflineData } from './offline-data.ts';
+import { type Replayed, ReplayRefusedError, replayByTrial, type Trial } from './trial-replay.ts';
+
+const PLAN =
+  'It makes this member a new group of one without them, and keeps the old files. Writes that had not reached this member are lost too.';
+
+/** Runs all rounds in the member's folder, also those that may not be committed. Throws ReplayRefusedError, and the errors of a start. */
+export function replayMember(folder: string): Replayed {
+  const member = new MemberFiles(folder);
+  const { shards, databases } = member.identity.group;
+  return replayByTrial((trial) => {
+    const data = new OfflineData({ shards }, databases);
+    const failing = member.regions.filter((region) => !member.replayRegion(region, data, trial));
+    return { skipped: trial.skipped, plan: PLAN, fix: () => member.foundGroup(failing, data) };
+  });
+}
+
+class MemberFiles {
+  readonly identity: NodeIdentity;
+  readonly regions: readonly number[];
+  private readonly folder: string;
+
+  constructor(folder: string) {
+    this.folder = folder;
+    this.identity = readIdentity(systemFiles, folder)!;
+    this.regions = storedRegions(systemFiles, folder);
+  }
+
+  /** Returns whether all records of the region could be applied. */
+  replayRegion(region: number, data: OfflineData, trial: Trial): boolean {
+    const folder = regionFolder(this.folder, region);
+    const shards = this.shardsOf(region);
+    const snapshot = readSnapshot(systemFiles, folder);
+    const skippedBefore = trial.skipped.length;
+    if (snapshot !== null) data.loadRdb(snapshot.path, shards);
+    let place = { path: '', offset: 0 };
+    const applier = new RoundApplier(data.executor, ({ offset, message }) =>
+      trial.skip(place.path, place.offset + offset, message),
+    );
+    for (const { round, path, offset } of roundsAfter(systemFiles, folder, this.identity.salt, snapshot?.head)) {
+      if (round.kind !== 'data' || trial.skipsSpoiler(path, offset)) continue;
+      place = { path, offset };
+      const bytes = Buffer.from(round.bytes.buffer, round.bytes.byteOffset, round.bytes.length);
+      try {
+        if (!applier.apply(bytes, shards, systemClock.wallMs())) throw new Error('a latch is taken');
+      } catch (error) {
+        if (!(error instanceof HalfAppliedError)) throw error;
+        trial.abandon(path, offset, `all records of round ${round.index}, because of ${error.message}`);
+      }
+    }
+    return trial.skipped.length === skippedBefore;
+  }
+
+  /** `failing`: the regions whose files are replaced by `data`. Returns sentences for the operator. */
+  foundGroup(failing: readonly number[], data: OfflineData): string {
+    const { folder, identity } = this;
+    // The copy comes first, because opening a store cuts the end of its log.
+    const copy = `${folder}-old-${randomHex(4)}`;
+    copyDirectory(folder, copy);
+    systemFiles.syncFolder(dirname(folder));
+    const lacking = this.regions.find(
+      (region) => !this.withStore(region, (store) => isRegionFilled(store, region, identity.group.shards)),
+    );
+    if (lacking !== undefined) {
+      systemFiles.removeFolder(copy);
+      throw new ReplayRefusedError(`this member lacks the keys of region ${lacking}. Fix another one`);
+    }
+    const group = { ...identity.group, ...newGroupKeys() };
+    // The command line may still have raft-rescue with the id of an earlier group.
+    const rescue = { from: identity.rescue?.from ?? identity.group.id, isDone: false };
+    writeIdentity(systemFiles, folder, { ...identity, group, rescue });
+    for (const region of failing) this.withStore(region, (store) => this.replaceLog(store, region, data));
+    return (
+      `The old files are in ${copy}. This member is now the group ${group.id}: start it as before. ` +
+      'Then add the other members with empty directories and --raft-join.'
+    );
+  }
+
+  private replaceLog(store: FileStore, region: number, data: OfflineData): void {
+    const { lastIndex: index, lastTerm: term, members } = restoreLog(store, () => {});
+    const shards = this.shardsOf(region);
+    const path = store.newSnapshotPath();
+    data.saveRdb(path, shards);
+    store.adoptSnapshot(path, { index, term, members, shards });
+    // Otherwise new members would get the old rounds in place of the snapshot.
+    store.resetLog(index);
+  }
+
+  private shardsOf(region: number): ShardRange {
+    return shardsOfRegion(region, this.regions, this.identity.group.shards);
+  }
+
+  private withStore<T>(region: number, use: (store: FileStore) => T): T {
+    const disk = blockingDisk(systemFiles, linkSync);
+    const parts = { disk, folder: this.folder, salt: this.identity.salt, segmentBytes: () => Infinity };
+    const store = new FileStore(parts, region);
+    try {
+      return use(store);
+    } finally {
+      store.close();
+    }
+  }
+}
+
+/** The copy is on stable storage. Only its owner can read it, because it has the secret of the group. */
+function copyDirectory(from: string, to: string): void {
+  mkdirSync(to, { mode: 0o700 });
+  for (const entry of readdirSync(from, { withFileTypes: true })) {
+    const [source, target] = [`${from}/${entry.name}`, `${to}/${entry.name}`];
+    if (entry.isDirectory()) {
+      copyDirectory(source, target);
+      continue;
+    }
+    copyFileSync(source, target, constants.COPYFILE_FICLONE);
+    const fd = systemFiles.open(target, OPEN.update);
+    try {
+      systemFiles.syncData(fd);
+    } finally {
+      systemFiles.close(fd);
+    }
+  }
+  systemFiles.syncFolder(to);
+}

@@ -1,0 +1,130 @@
+/** The shards of a server in the memory of one thread, without clients and journals. `skein check --replay` runs records on them. */
+import { totalmem } from 'node:os';
+import { dirname } from 'node:path';
+import { HalfSipHash } from '../../../native-free-shm/half-siphash.ts';
+import { COMMANDS } from '../../commands/command-table.ts';
+import { CommandContext } from '../../engine/api/command-context.ts';
+import { Executor } from '../../engine/dispatch/executor.ts';
+import { MemoryBudget } from '../../engine/dispatch/memory-budget.ts';
+import { failHalfApplied } from '../../engine/dispatch/record-errors.ts';
+import { ScriptRuntime } from '../../engine/scripting/script-runtime.ts';
+import { createScriptStore, ScriptStore } from '../../engine/scripting/script-store.ts';
+import { COUNTER_NAMES } from '../../engine/stats/server-counters.ts';
+import { systemClock } from '../../env/clock.ts';
+import { systemFiles } from '../../env/files.ts';
+import { random32 } from '../../env/random.ts';
+import type { ShardRange } from '../../features/raft/core/raft-types.ts';
+import { Args } from '../../resp/args.ts';
+import { ReplyWriter } from '../../resp/reply-writer.ts';
+import type { Sharding } from '../../storage/files/data-set.ts';
+import { RdbFileWriter } from '../../storage/files/rdb-file-writer.ts';
+import { rdbLoadSteps } from '../../storage/files/rdb-load.ts';
+import { RdbOutput } from '../../storage/files/rdb-output.ts';
+import { SnapshotWriter } from '../../storage/files/snapshot-writer.ts';
+import { ShardAccess } from '../../storage/shard/shard-access.ts';
+import { arenaRoom, createSharedMemory, FIRST_WORKER } from '../../storage/shard/shared-memory.ts';
+
+/** No other thread waits for a latch, so a snapshot need not pause. */
+const FULL_SPEED = { steadyMs: () => 0, nap() {}, afterSlice() {}, isSlow: () => false };
+
+export class OfflineData {
+  readonly access: ShardAccess;
+  /** It journals nothing, and its clock is at 0. */
+  readonly executor: Executor;
+  private readonly scripting = new ScriptRuntime(
+    new ScriptStore(createScriptStore()),
+    () => {
+      throw new Error('a record cannot run a script');
+    },
+    (warning) => {
+      throw new Error(warning);
+    },
+  );
+
+  constructor({ shards, isStriped = false }: Sharding, databases: number) {
+    const hashKey: [number, number] = [random32() | 0, random32() | 0];
+    const arenaBytes = arenaRoom(totalmem());
+    const shared = createSharedMemory({ shards, isStriped, workers: 1, databases, arenaBytes, hashKey });
+    const access = new ShardAccess(shared, FIRST_WORKER, FIRST_WORKER);
+    const { spaces, shardOfSlot } = access;
+    const counters = new Float64Array(COUNTER_NAMES.length);
+    const ctx = new CommandContext({
+      spaces,
+      shardOfSlot,
+      counters,
+      random32,
+      args: new Args(),
+      reply: new ReplyWriter(),
+    });
+    ctx.replaysRecords = true;
+    ctx.scripting = this.scripting;
+    ctx.maxBulkBytes = Number.MAX_SAFE_INTEGER;
+    ctx.loadedMs = systemClock.wallMs();
+    this.access = access;
+    this.executor = new Executor({
+      ctx,
+      commands: COMMANDS,
+      journals: [],
+      interests: [],
+      latches: access.latches,
+      latchPriority: access.latchPriority,
+      headers: access.headers,
+      versions: access.versions,
+      process: access.process,
+      doorbell: access.doorbells[FIRST_WORKER],
+      hasher: new HalfSipHash(...hashKey),
+      memory: new MemoryBudget(
+        spaces,
+        access.snapshots,
+        () => 0,
+        () => 0,
+      ),
+      nowMs: systemClock.wallMs,
+      steadyMs: systemClock.steadyMs,
+      awaitJournal() {},
+      fail: failHalfApplied,
+    });
+  }
+
+  /** Loads the keys of `shards` from an RDB file, expired ones too. Throws DamageError, NoRoomForFileError and system errors. */
+  loadRdb(path: string, { first, end }: ShardRange): void {
+    const { spaces, shardOfSlot, latches } = this.access;
+    const steps = rdbLoadSteps(path, {
+      files: systemFiles,
+      spaces,
+      shardOfSlot,
+      latches,
+      hasher: spaces[0].hasher,
+      owns: (shard) => shard >= first && shard < end,
+      nowMs: 0,
+      clockMs: systemClock.monotonicMs(),
+      progress() {},
+      library: (code) => this.scripting.storeLibrary(Buffer.from(code, 'latin1')),
+    });
+    while (!steps.next().done);
+  }
+
+  /** Writes `shards` into a synced RDB file, and with shard 0 the function libraries. Throws system errors, and then leaves no file. */
+  saveRdb(path: string, { first, end }: ShardRange): void {
+    const { spaces, latches, snapshots } = this.access;
+    const file = new RdbFileWriter(systemFiles, `${path}.part`);
+    try {
+      const output = new RdbOutput(file, true, true);
+      if (first === 0)
+        for (const code of this.scripting.store.libraryPayloads()) output.library(code.toString('latin1'));
+      const writer = new SnapshotWriter(output, FULL_SPEED, () => false);
+      for (const keyspace of spaces.slice(first, end)) {
+        const { shard, databases: length } = keyspace;
+        const roots = Array.from({ length }, (_, db) => keyspace.root(db));
+        const deadlines = Array.from({ length }, (_, db) => keyspace.deadlines.count(db));
+        snapshots[shard].begin();
+        writer.writeShard({ keyspace, latch: latches[shard], snapshot: snapshots[shard], roots, deadlines });
+      }
+      output.end();
+      file.finish(dirname(path), path);
+    } catch (error) {
+      file.abandon();
+      throw error;
+    }
+  }
+}

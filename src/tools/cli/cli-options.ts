@@ -1,0 +1,195 @@
+/** The command line of `skein cli`: the options of redis-cli. */
+
+import { toByteString } from '../../config/settings-words.ts';
+import { leadingInteger, portNumber, UsageError, unquoted } from './option-values.ts';
+import type { Delimiters, OutputFormat } from './reply-formats.ts';
+import { parseServerUri } from './server-uri.ts';
+
+export type CliMode = 'command' | 'eval' | 'pipe' | 'scan' | 'bigkeys' | 'latency' | 'help' | 'version';
+
+export interface TlsOptions {
+  sni?: string;
+  cacert?: string;
+  cacertdir?: string;
+  cert?: string;
+  key?: string;
+  ciphers?: string;
+  ciphersuites?: string;
+  insecure?: boolean;
+}
+
+/** Texts that are sent or printed are byte strings. */
+export interface CliOptions {
+  mode: CliMode;
+  host: string;
+  port: number;
+  socket: string;
+  user: string;
+  /** Null: no AUTH. */
+  password: string | null;
+  asksPassword: boolean;
+  /** The password stands on the command line, where other users of the machine can see it. */
+  showsPassword: boolean;
+  db: number;
+  resp3: 'no' | 'yes' | 'if possible';
+  tls: TlsOptions | null;
+  format: OutputFormat;
+  delimiters: Delimiters;
+  /** Show messages that the server pushes. */
+  showsPushes: boolean;
+  /** Below 0: for ever. */
+  repeat: number;
+  intervalMs: number;
+  failsOnError: boolean;
+  quotedInput: boolean;
+  /** Standard input is the last argument, or the one with this text. */
+  stdinArgument: { tag: string | null } | null;
+  evalFile: string;
+  pipeTimeoutSeconds: number;
+  pattern: string;
+  count: number;
+  /** The command and its arguments. */
+  words: string[];
+}
+
+interface Surroundings {
+  readonly env: Readonly<Record<string, string | undefined>>;
+  /** Standard output is a terminal. */
+  readonly isTerminal: boolean;
+}
+
+type Apply = (options: CliOptions, value: string) => void;
+
+const tls =
+  (name: keyof TlsOptions): Apply =>
+  (options, value) => {
+    options.tls = { ...options.tls, [name]: name === 'insecure' ? true : value };
+  };
+
+function json(format: OutputFormat): Apply {
+  return (options) => {
+    options.format = format;
+    if (options.resp3 === 'no') options.resp3 = 'if possible';
+  };
+}
+
+const password: Apply = (options, value) => {
+  options.password = toByteString(value);
+};
+
+const FLAGS: Readonly<Record<string, Apply>> = {
+  '--help': (options) => (options.mode = 'help'),
+  '--version': (options) => (options.mode = 'version'),
+  '-v': (options) => (options.mode = 'version'),
+  '-x': (options) => (options.stdinArgument = { tag: null }),
+  '-e': (options) => (options.failsOnError = true),
+  '-3': (options) => (options.resp3 = 'yes'),
+  // read below
+  '--no-auth-warning': () => {},
+  '--askpass': (options) => (options.asksPassword = true),
+  '--raw': (options) => (options.format = 'raw'),
+  '--no-raw': (options) => (options.format = 'text'),
+  '--csv': (options) => (options.format = 'csv'),
+  '--json': json('json'),
+  '--quoted-json': json('quoted-json'),
+  '--quoted-input': (options) => (options.quotedInput = true),
+  '--pipe': (options) => (options.mode = 'pipe'),
+  '--scan': (options) => (options.mode = 'scan'),
+  '--bigkeys': (options) => (options.mode = 'bigkeys'),
+  '--latency': (options) => (options.mode = 'latency'),
+  '--tls': (options) => (options.tls ??= {}),
+  '--insecure': tls('insecure'),
+};
+
+const WITH_VALUE: Readonly<Record<string, Apply>> = {
+  '-h': (options, value) => (options.host = value),
+  '-p': (options, value) => (options.port = portNumber(value)),
+  '-s': (options, value) => (options.socket = value),
+  '-a': password,
+  '--pass': password,
+  '--user': (options, value) => (options.user = toByteString(value)),
+  '-u': (options, value) => {
+    const { isTls, ...server } = parseServerUri(value);
+    Object.assign(options, server);
+    portNumber(String(options.port));
+    if (isTls) options.tls ??= {};
+  },
+  '-n': (options, value) => (options.db = leadingInteger(value)),
+  '-r': (options, value) => (options.repeat = leadingInteger(value)),
+  '-i': (options, value) => (options.intervalMs = (Number.parseFloat(value) || 0) * 1000),
+  '-X': (options, value) => (options.stdinArgument = { tag: toByteString(value) }),
+  '-d': (options, value) => (options.delimiters = { ...options.delimiters, items: toByteString(value) }),
+  '-D': (options, value) => (options.delimiters = { ...options.delimiters, replies: toByteString(value) }),
+  '--show-pushes': (options, value) => {
+    if (!/^[yn]/i.test(value)) throw new UsageError(`Unknown --show-pushes value '${value}' (valid: '[y]es', '[n]o')`);
+    options.showsPushes = /^y/i.test(value);
+  },
+  '--eval': (options, value) => {
+    options.mode = 'eval';
+    options.evalFile = value;
+  },
+  '--pipe-timeout': (options, value) => (options.pipeTimeoutSeconds = leadingInteger(value)),
+  '--pattern': (options, value) => (options.pattern = toByteString(value)),
+  '--quoted-pattern': (options, value) =>
+    (options.pattern = unquoted(value, 'Invalid quoted string specified for --quoted-pattern.')),
+  '--count': (options, value) => (options.count = leadingInteger(value)),
+  '--sni': tls('sni'),
+  '--cacert': tls('cacert'),
+  '--cacertdir': tls('cacertdir'),
+  '--cert': tls('cert'),
+  '--key': tls('key'),
+  '--tls-ciphers': tls('ciphers'),
+  '--tls-ciphersuites': tls('ciphersuites'),
+};
+
+/** `args`: without node, the script and `cli`. Throws UsageError. */
+export function parseCliOptions(args: readonly string[], { env, isTerminal }: Surroundings): CliOptions {
+  const options: CliOptions = {
+    mode: 'command',
+    host: '127.0.0.1',
+    port: 6379,
+    socket: '',
+    user: '',
+    password: null,
+    asksPassword: false,
+    showsPassword: false,
+    db: 0,
+    resp3: 'no',
+    tls: null,
+    format: isTerminal || env['FAKETTY'] !== undefined ? 'text' : 'raw',
+    delimiters: { items: '\n', replies: '\n' },
+    showsPushes: isTerminal,
+    repeat: 1,
+    intervalMs: 0,
+    failsOnError: false,
+    quotedInput: false,
+    stdinArgument: null,
+    evalFile: '',
+    pipeTimeoutSeconds: 30,
+    pattern: '*',
+    count: 10,
+    words: [],
+  };
+  const given = new Set<string>();
+  let i = 0;
+  for (; i < args.length && args[i].startsWith('-'); i++) {
+    const name = args[i];
+    given.add(name);
+    if (name === '-2') continue;
+    const value = WITH_VALUE[name];
+    if (FLAGS[name] !== undefined) FLAGS[name](options, '');
+    else if (value !== undefined && i + 1 < args.length) value(options, args[++i]);
+    else if (name === '-h') options.mode = 'help';
+    else throw new UsageError(`Unrecognized option or bad number of args for: '${name}'`);
+    if (options.mode === 'help' || options.mode === 'version') return options;
+  }
+  if (given.has('-2') && given.has('-3')) throw new UsageError('Options -2 and -3 are mutually exclusive.');
+  if (given.has('-2')) options.resp3 = 'no';
+  if (given.has('-x') && given.has('-X')) throw new UsageError('Options -x and -X are mutually exclusive.');
+  options.words = args
+    .slice(i)
+    .map((word) => (options.quotedInput ? unquoted(word, 'Invalid quoted string') : toByteString(word)));
+  options.showsPassword = options.password !== null && !given.has('--no-auth-warning');
+  options.password ??= env['REDISCLI_AUTH'] === undefined ? null : toByteString(env['REDISCLI_AUTH']);
+  return options;
+}

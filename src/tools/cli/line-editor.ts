@@ -1,0 +1,122 @@
+/** The terminal: editing, history, completion, and grey hints behind the cursor. */
+import readline from 'node:readline';
+import { splitWords, toByteString } from '../../config/settings-words.ts';
+import type { CommandHelp } from './command-help.ts';
+import type { LineSource } from './line-source.ts';
+
+interface Behaviour {
+  readonly history: readonly string[];
+  readonly help: () => CommandHelp;
+  readonly showsHints: () => boolean;
+  /** Ctrl-C while a command runs. */
+  readonly interrupt: () => void;
+}
+
+export class LineEditor implements LineSource {
+  private readonly lines: string[] = [];
+  private readonly editor: readline.Interface;
+  private readonly behaviour: Behaviour;
+  private ended = false;
+  private isClosed = false;
+  private isWaiting = false;
+  private willDraw = false;
+  private hasHint = false;
+  private wake: () => void = () => {};
+
+  constructor(behaviour: Behaviour) {
+    this.behaviour = behaviour;
+    const { stdin: input, stdout: output } = process;
+    const editor = (this.editor = readline.createInterface({
+      ...{ input, output, terminal: true, historySize: 1000, removeHistoryDuplicates: true },
+      history: [...behaviour.history].reverse(),
+      completer: (line: string) => [behaviour.help().completions(line), line],
+    }));
+    editor.on('line', (line) => {
+      this.lines.push(toByteString(line));
+      this.wake();
+    });
+    editor.on('close', () => {
+      this.isClosed = true;
+      this.end();
+    });
+    editor.on('SIGINT', () => {
+      if (this.isWaiting) this.end();
+      else behaviour.interrupt();
+    });
+    // before the editor handles the key, which may end the line or move in it
+    input.prependListener('keypress', () => this.clearHint());
+    input.on('keypress', () => {
+      this.wake();
+      this.drawHintSoon();
+    });
+  }
+
+  async next(prompt: string): Promise<string | null> {
+    if (this.lines.length === 0 && !this.ended) {
+      this.editor.setPrompt(prompt);
+      // keeps what was typed meanwhile
+      this.editor.prompt(true);
+    }
+    this.isWaiting = true;
+    while (this.lines.length === 0 && !this.ended) await this.activity();
+    this.isWaiting = false;
+    const line = this.lines.shift();
+    if (line !== undefined) return line;
+    process.stdout.write('\n');
+    // a subscriber that pressed Ctrl-C gets another prompt
+    this.ended = this.isClosed;
+    return null;
+  }
+
+  activity(): Promise<void> {
+    return new Promise((resolve) => {
+      this.wake = resolve;
+    });
+  }
+
+  close(): void {
+    this.editor.close();
+  }
+
+  private end(): void {
+    this.ended = true;
+    this.wake();
+  }
+
+  /** After the editor has drawn the line, and once for all keys that came together. */
+  private drawHintSoon(): void {
+    if (this.willDraw) return;
+    this.willDraw = true;
+    setImmediate(() => {
+      this.willDraw = false;
+      this.drawHint();
+    });
+  }
+
+  private drawHint(): void {
+    const { editor, behaviour } = this;
+    const { stdout } = process;
+    if (!this.isWaiting || this.ended || editor.cursor !== editor.line.length) return;
+    const { rows, cols } = editor.getCursorPos();
+    const room = stdout.columns - cols - 2;
+    const hint = rows === 0 && behaviour.showsHints() ? this.hint().slice(0, Math.max(0, room)) : '';
+    if (hint === '') return;
+    this.hasHint = true;
+    stdout.write(`\x1b[90m${hint}\x1b[0m`);
+    readline.moveCursor(stdout, -hint.length, 0);
+  }
+
+  /** The cursor is where the hint begins. */
+  private clearHint(): void {
+    if (this.hasHint) readline.clearLine(process.stdout, 1);
+    this.hasHint = false;
+  }
+
+  private hint(): string {
+    const { line } = this.editor;
+    const isAfterBlank = line.endsWith(' ');
+    const words = splitWords(line) ?? [];
+    const hint = this.behaviour.help().hint(isAfterBlank ? words : words.slice(0, -1));
+    return hint === '' || isAfterBlank ? hint : ` ${hint}`;
+  }
+}

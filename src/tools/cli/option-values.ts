@@ -1,0 +1,40 @@
+/** Values of options on the command line, and what is wrong with them. */
+import { splitWords, toByteString } from '../../config/settings-words.ts';
+
+export class UsageError extends Error {}
+
+/** As atoi in C: the digits at the begin, or 0. */
+export function leadingInteger(text: string): number {
+  return Number.parseInt(text, 10) || 0;
+}
+
+export function portNumber(text: string): number {
+  const value = leadingInteger(text);
+  if (value < 0 || value > 65535) throw new UsageError('Invalid server port.');
+  return value;
+}
+
+/** The bytes of a word in quotes. Other words stay as they are. */
+export function unquoted(word: string, problem: string): string {
+  const bytes = toByteString(word);
+  if (!/^["']/.test(bytes)) return bytes;
+  const words = splitWords(bytes);
+  if (words?.length !== 1) throw new UsageError(problem);
+  return words[0];
+}
+
+const REASONS: Readonly<Record<string, string>> = {
+  ECONNREFUSED: 'Connection refused',
+  ECONNRESET: 'Connection reset by peer',
+  EPIPE: 'Broken pipe',
+  ENOENT: 'No such file or directory',
+  EACCES: 'Permission denied',
+  ENOTFOUND: 'Name or service not known',
+  EAI_AGAIN: 'Temporary failure in name resolution',
+  ETIMEDOUT: 'Connection timed out',
+};
+
+/** Why the system refused something, as C programs say it. */
+export function systemReason(error: Error): string {
+  return REASONS[(error as NodeJS.ErrnoException).code ?? ''] ?? error.message;
+}

@@ -1,0 +1,112 @@
+/** The program `skein cli`: a client with the options and the output of redis-cli. */
+import { readFileSync } from 'node:fs';
+import { REDIS_VERSION, SKEIN_VERSION } from '../../config/version.ts';
+import { askPassword } from './ask-password.ts';
+import { type CliOptions, parseCliOptions } from './cli-options.ts';
+import { CLI_USAGE } from './cli-usage.ts';
+import { ClientSession, CommandFailed, type Console } from './client-session.ts';
+import { CommandHelp } from './command-help.ts';
+import { runPrompt } from './command-prompt.ts';
+import { probeLatency } from './latency-probe.ts';
+import { systemReason, UsageError } from './option-values.ts';
+import { pipeInput } from './pipe-mode.ts';
+import { findBigKeys, listKeys } from './scanned-keys.ts';
+import { LinkError } from './server-link.ts';
+
+const terminal: Console = {
+  print: (bytes) => process.stdout.write(bytes, 'latin1'),
+  warn: (bytes) => process.stderr.write(`${bytes}\n`, 'latin1'),
+};
+
+/** `args`: without `cli`. Returns the exit status. */
+export async function runCli(args: readonly string[]): Promise<number> {
+  // the reader of a pipe may end early: skein cli --scan | head
+  process.stdout.on('error', () => process.exit(0));
+  const status = await runProgram(args);
+  // a pipe may not have taken everything yet
+  await new Promise((resolve) => process.stdout.write('', resolve));
+  return status;
+}
+
+async function runProgram(args: readonly string[]): Promise<number> {
+  try {
+    const options = parseCliOptions(args, { env: process.env, isTerminal: process.stdout.isTTY });
+    if (options.showsPassword)
+      terminal.warn(
+        "Warning: Using a password with '-a' or '-u' option on the command line interface may not be safe.",
+      );
+    return await runMode(options);
+  } catch (error) {
+    if (!(error instanceof UsageError || error instanceof CommandFailed || error instanceof LinkError)) throw error;
+    terminal.warn(error.message);
+    return 1;
+  }
+}
+
+async function runMode(options: CliOptions): Promise<number> {
+  switch (options.mode) {
+    case 'help':
+      terminal.print(CLI_USAGE);
+      return 0;
+    case 'version':
+      terminal.print(`skein cli ${SKEIN_VERSION} (redis-cli ${REDIS_VERSION})\n`);
+      return 0;
+  }
+  if (options.asksPassword) options.password = await askPassword();
+  const isInteractive = options.mode === 'command' && options.words.length === 0;
+  const session = new ClientSession(options, terminal, isInteractive);
+  if (isInteractive) {
+    await session.connect();
+    return runPrompt(session);
+  }
+  const { mode } = options;
+  if (mode === 'command' || mode === 'eval') {
+    // the command connects again if this fails, and says so
+    await session.connect(true);
+    return runCommand(session, commandWords(options));
+  }
+  if (!(await session.connect())) return 1;
+  if (mode === 'pipe') return pipeInput(session, process.stdin);
+  if (mode === 'latency') await probeLatency(session);
+  if (mode === 'scan') await listKeys(session);
+  if (mode === 'bigkeys') await findBigKeys(session);
+  return 0;
+}
+
+async function runCommand(session: ClientSession, words: readonly string[]): Promise<number> {
+  if (words[0].toLowerCase() === 'help') {
+    const help = await CommandHelp.load(session);
+    session.console.print(help.text(words.slice(1)));
+    return 0;
+  }
+  const done = await session.run(words, session.options.repeat);
+  if (session.isSubscribed) await session.showMessages(new Promise(() => {}));
+  return done ? 0 : 1;
+}
+
+/** The command of the command line, with standard input or a script file put in. */
+function commandWords({ mode, words, stdinArgument, evalFile }: CliOptions): string[] {
+  if (mode === 'eval') return evalWords(evalFile, words);
+  if (stdinArgument === null) return words;
+  const input = readFileSync(0).toString('latin1');
+  if (stdinArgument.tag === null) return [...words, input];
+  const place = words.indexOf(stdinArgument.tag);
+  if (place < 0) throw new UsageError('Using -X option but stdin tag not match.');
+  return words.with(place, input);
+}
+
+/** `key … , argument …` */
+function evalWords(file: string, words: readonly string[]): string[] {
+  const comma = words.indexOf(',');
+  const keys = comma < 0 ? words : words.slice(0, comma);
+  const rest = comma < 0 ? [] : words.slice(comma + 1);
+  return ['EVAL', scriptText(file), String(keys.length), ...keys, ...rest];
+}
+
+function scriptText(file: string): string {
+  try {
+    return readFileSync(file).toString('latin1');
+  } catch (error) {
+    throw new UsageError(`Can't open file '${file}': ${systemReason(error as Error)}`);
+  }
+}

@@ -1,0 +1,104 @@
+/**
+ * Two short fault runs (test/e2e/raft/fault-runs), and planted faults that such runs must find. A slow machine makes a run longer: it needs its
+ * operations, not their rate.
+ *
+ *   npm run raft:plants        all planted faults
+ */
+import { beforeAll, describe, expect, test } from 'vitest';
+import { PLANTED_CODE_CACHE, type Plant } from '../../support/planted-server.ts';
+import { seedOf } from '../../support/property-seed.ts';
+import { SKEIN_FROM_SOURCE } from '../../support/server-command.ts';
+import { canRunFaults, type RunResult, runInNamespace } from '../raft/fault-runs/run-in-namespace.ts';
+import { planOf, type RunPlan } from '../raft/fault-runs/run-plan.ts';
+import { ask, RaftGroup } from '../raft/raft-group.ts';
+
+const SEED = seedOf('RAFT_FAULT_SEED');
+const MOST_ATTEMPTS = 8;
+const VIOLATION = /not linearizable|not strictly serializable|has lost|too often|two replies|misses|NOSESSION/;
+
+type PlantedFault = [name: string, kinds: string[], ...Plant[]];
+
+const QUICK: PlantedFault[] = [
+  [
+    'a reply before the commit',
+    ['isolation'],
+    {
+      file: 'src/features/raft/round-cutter.ts',
+      text: 'words.storeWritten(start + length);',
+      replacement: 'words.storeWritten(start + length); words.storeDurable(start + length);',
+    },
+  ],
+  [
+    'a follower that ignores its age',
+    ['isolation'],
+    { file: 'src/features/raft/follower-reads.ts', text: '<= choice.staleMs', replacement: '<= Infinity' },
+  ],
+  [
+    'a retry that runs again',
+    ['hand-over'],
+    {
+      file: 'src/engine/dispatch/modes/once-record.ts',
+      text: 'number > Number(head[1])',
+      replacement: 'number >= Number(head[1])',
+    },
+  ],
+];
+
+const SLOW: PlantedFault[] = [
+  [
+    'a log without syncs',
+    ['power failure everywhere'],
+    {
+      file: 'src/features/raft/store/segment-log.ts',
+      text: 'disk.sync(fd,',
+      // the first rounds name the members
+      replacement: '(next > 8 ? { sync: (...args) => args[2](null) } : disk).sync(fd,',
+    },
+  ],
+  [
+    'a read without proof',
+    ['SIGSTOP', 'isolation'],
+    { file: 'src/features/raft/data/quorum-waits.ts', text: 'return all;', replacement: 'return stamps;' },
+  ],
+  [
+    'a write that a follower passes on twice',
+    ['reset connections', 'kill -9'],
+    { file: 'src/features/raft/proxy/leader-requests.ts', text: 'ranNothing ? 0 : queue.sent', replacement: '0' },
+  ],
+  [
+    'a follower that ignores the token',
+    ['isolation'],
+    { file: 'src/features/raft/follower-reads.ts', text: '>= indexIn(choice.afterToken, number)', replacement: '>= 0' },
+  ],
+];
+
+const smallPlan = (seed: number): RunPlan => ({ ...planOf(seed, 10), members: 3, machines: 4, electionMs: 600 });
+const reportOf = (result: RunResult): string => ('failure' in result ? `${result.failure}\n${result.logs}` : '');
+
+/** Only a server that ends in order saves its compiled code, and the runs kill theirs. */
+async function compileSources(): Promise<void> {
+  const start = { command: SKEIN_FROM_SOURCE, env: { NODE_COMPILE_CACHE: PLANTED_CODE_CACHE } };
+  const node = await new RaftGroup().add({}, start);
+  await ask(node, 'EVAL', 'return 1', 0);
+  await node.stop();
+}
+
+describe.skipIf(!(await canRunFaults()))('fault runs', { timeout: 900_000 }, () => {
+  beforeAll(compileSources);
+
+  test.each([SEED, SEED + 1])('seed %i keeps all promises', async (seed) => {
+    const replay = `RAFT_FAULT_SEED=${SEED} npx vitest run test/e2e/alone/raft-fault-runs -t 'seed ${seed}'`;
+    expect(reportOf(await runInNamespace(smallPlan(seed))), replay).toBe('');
+  });
+
+  const faults = process.env['RAFT_PLANTS'] === '1' ? [...QUICK, ...SLOW] : QUICK;
+  test.each(faults)('they find %s', async (_, kinds, ...plants) => {
+    const changes = { kinds, plants, seconds: 0, machines: 3, regions: 1, settings: { workers: 1, shards: 2 } };
+    let report = '';
+    for (let attempt = 1; attempt <= MOST_ATTEMPTS && !VIOLATION.test(report); attempt++) {
+      const result = await runInNamespace({ ...smallPlan(SEED + attempt), ...changes, faults: 2 * attempt });
+      if ('failure' in result) report += `${result.failure}\n`;
+    }
+    expect(report).toMatch(VIOLATION);
+  });
+});

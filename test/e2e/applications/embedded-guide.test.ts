@@ -1,0 +1,115 @@
+/**
+ * Runs every example of docs/guide/embedded.md as a user would: in a folder of its own, with the package as it is built. The folder in an example's name
+ * says what runs it.
+ */
+import { spawnSync } from 'node:child_process';
+import {
+  cpSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  realpathSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { bundle, bundleForPrograms, writeBundle } from '../../../build.ts';
+import { PROJECT_FOLDER } from '../../support/server-command.ts';
+
+const guide = readFileSync(join(PROJECT_FOLDER, 'docs/guide/embedded.md'), 'utf8');
+const examples = [...guide.matchAll(/^```js (\S+)\n([\s\S]*?)^```$/gm)].map(([, name, code]) => ({ name, code }));
+const home = realpathSync(mkdtempSync(join(tmpdir(), 'skein-guide-')));
+const modules = join(home, 'node_modules');
+
+/** What the examples print that print something. */
+const OUTPUT: Record<string, string> = {
+  'start.mjs': 'hello\n',
+  'options.mjs': 'redis://:secret@127.0.0.1:17001\n',
+  'memory-server.mjs': 'string number\n',
+  'mails.mjs': 'sent to ada@example.org\n',
+};
+
+beforeAll(async () => {
+  mkdirSync(join(modules, 'skein'), { recursive: true });
+  for (const name of readdirSync(join(PROJECT_FOLDER, 'node_modules')))
+    symlinkSync(join(PROJECT_FOLDER, 'node_modules', name), join(modules, name));
+  cpSync(join(PROJECT_FOLDER, 'package.json'), join(modules, 'skein/package.json'));
+  writeBundle(join(modules, 'skein/dist'), [...(await bundle()), ...(await bundleForPrograms())]);
+  writeFileSync(join(home, 'package.json'), '{}');
+  for (const folder of Object.keys(RUNNERS)) mkdirSync(join(home, folder));
+  for (const { name, code } of examples) writeFileSync(join(home, name), code);
+});
+afterAll(() => rmSync(home, { recursive: true, force: true }));
+
+function run(...args: string[]) {
+  const { status, stdout, stderr } = spawnSync(process.execPath, args, {
+    cwd: home,
+    encoding: 'utf8',
+    // the test's own limit cannot end a synchronous call
+    timeout: 180_000,
+    killSignal: 'SIGKILL',
+    env: { ...process.env, CI: 'yes' },
+  });
+  return { status, stdout, stderr };
+}
+
+/** By folder: what runs the tests in it. */
+const RUNNERS: Record<string, (folder: string, name: string) => string[]> = {
+  vitest: (folder) => [join(modules, 'vitest/vitest.mjs'), 'run', '--root', folder],
+  node: (_, name) => ['--test', name],
+  jest: (folder) => [join(modules, 'jest/bin/jest.js'), '--rootDir', folder, '--watchman=false'],
+};
+
+test.each(examples)('$name', ({ name }) => {
+  const { status, stdout, stderr } = run(...(RUNNERS[dirname(name)]?.(join(home, dirname(name)), name) ?? [name]));
+  expect(status, stdout + stderr).toBe(0);
+  if (OUTPUT[name] !== undefined) expect(stdout).toContain(OUTPUT[name]);
+});
+
+test('the types of the package are complete', () => {
+  writeFileSync(
+    join(home, 'typed.mts'),
+    `import { createServer, RedisMemoryServer, type SkeinServer } from 'skein';
+     const server: SkeinServer = await createServer({ maxmemory: '1gb', appendfsync: 'always', 'rename-command': ['KEYS ""'] });
+     const port: number = server.port + (await new RedisMemoryServer().getPort());
+     // @ts-expect-error
+     await createServer({ maxmemorypolicy: 'noeviction' });
+     // @ts-expect-error
+     await createServer({ 'maxmemory-policy': 'none' });
+     console.log(port);`,
+  );
+  const options = [
+    '--noEmit',
+    '--strict',
+    '--target',
+    'es2022',
+    '--module',
+    'nodenext',
+    '--types',
+    'node',
+    '--ignoreConfig',
+  ];
+  const { status, stdout } = run(join(modules, 'typescript/bin/tsc'), ...options, 'typed.mts');
+  expect(stdout).toBe('');
+  expect(status).toBe(0);
+});
+
+test('a failure names its place in the sources', () => {
+  writeFileSync(
+    join(home, 'failing.mjs'),
+    `import { createServer } from 'skein';
+     import { Redis } from 'ioredis';
+     const server = await createServer({ 'enable-debug-command': 'yes' });
+     const client = new Redis(server.url, { retryStrategy: null });
+     client.on('error', () => {});
+     client.call('DEBUG', 'PANIC').catch(() => {});
+     await server.closed.catch(({ cause }) => console.log(String(cause)));`,
+  );
+  const { stdout } = run('failing.mjs');
+  expect(stdout).toMatch(/DEBUG PANIC\n +at .*src\/net\/worker-control\.ts:\d+/);
+  expect(stdout).not.toContain('.cjs');
+});

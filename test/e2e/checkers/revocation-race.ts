@@ -1,0 +1,54 @@
+/** Takes rights away from a user whose clients are in the middle of their pipelines. */
+import type { Command, RespClient } from '../../support/resp-client.ts';
+import type { ServerProcess } from '../../support/server-process.ts';
+
+const KEYS = ['r:1', 'r:2', 'r:3', 'r:4'];
+const DEPTH = 40;
+const ADD = "return redis.call('incr', KEYS[1])";
+
+/** Increments in all ways in which a command can come. */
+function burst(): Command[] {
+  return Array.from({ length: DEPTH }, (_, i): Command[] => {
+    const key = KEYS[i % KEYS.length];
+    if (i % 10 === 7) return [['MULTI'], ['INCR', key], ['INCR', KEYS[(i + 1) % KEYS.length]], ['EXEC']];
+    if (i % 10 === 8) return [['EVAL', ADD, 1, key]];
+    return [['INCR', key]];
+  }).flat();
+}
+
+/**
+ * Returns how often the keys changed after ACL SETUSER had been answered, which must be 0, and how many increments came before. `clients`: number
+ * of clients that write.
+ */
+export async function revocationRace(
+  server: ServerProcess,
+  clients: number,
+): Promise<{ before: number; after: number }> {
+  const admin = await server.connect();
+  await admin.must('DEL', ...KEYS);
+  await admin.must('ACL', 'SETUSER', 'writer', 'on', 'nopass', '~*', '+@all');
+  const writers = await Promise.all(Array.from({ length: clients }, () => server.connect()));
+  for (const writer of writers) await writer.must('AUTH', 'writer', 'x');
+  let isOver = false;
+  const writing = writers.map((writer) => writeUntil(writer, () => isOver));
+  // some of the pipelines are under way
+  for (let sum = 0; sum < clients * DEPTH; ) sum = await total(admin);
+  await admin.must('ACL', 'SETUSER', 'writer', '-incr', '-eval');
+  const before = await total(admin);
+  // what is sent from now on is refused, too
+  await Promise.all(writers.map((writer) => writer.call('INCR', KEYS[0])));
+  isOver = true;
+  await Promise.all(writing);
+  const after = (await total(admin)) - before;
+  for (const client of [admin, ...writers]) client.close();
+  return { before, after };
+}
+
+async function writeUntil(writer: RespClient, isOver: () => boolean): Promise<void> {
+  while (!isOver()) await writer.pipelineRaw(burst());
+}
+
+async function total(client: RespClient): Promise<number> {
+  const values = (await client.must('MGET', ...KEYS)) as (string | null)[];
+  return values.reduce((sum, value) => sum + Number(value ?? 0), 0);
+}

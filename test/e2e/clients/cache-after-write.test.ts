@@ -1,0 +1,146 @@
+/**
+ * A client that keeps copies writes, and reads its copy as soon as the write is answered: what the write took back must have come with the
+ * reply. The clients send everything at once: an invalidation that is late is behind the next reply.
+ */
+import { setImmediate as turn } from 'node:timers/promises';
+import { createClient } from 'redis';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import type { Command } from '../../support/resp-client.ts';
+import { serverUnderTest } from '../../support/server-command.ts';
+import { ServerGroup, type ServerProcess, type StartOptions } from '../../support/server-process.ts';
+import { CachingClient } from './caching-client.ts';
+
+const servers = new ServerGroup();
+afterAll(() => servers.removeAll());
+
+const isStock = serverUnderTest().kind === 'stock';
+/** More keys than shards, so that they lie everywhere. */
+const keyOf = (round: number) => `key${round % 13}`;
+
+/** Ways to write; the last command of each changes the key. */
+const WAYS: Record<string, (key: string, round: number) => Command[]> = {
+  SET: (key, round) => [['SET', key, round]],
+  'MSET over several shards': (key, round) => [['MSET', key, round, 'other', round, 'third', round]],
+  EXEC: (key, round) => [['MULTI'], ['SET', key, round], ['GET', 'other'], ['EXEC']],
+  EVAL: (key, round) => [['EVAL', "return redis.call('SET', KEYS[1], ARGV[1])", 1, key, round]],
+  'a deadline that has passed': (key, round) => [
+    ['SET', key, round],
+    ['PEXPIREAT', key, 1],
+  ],
+};
+/** These wait until earlier ones have been tidied up. */
+const SLOW_WAYS: typeof WAYS = { FLUSHDB: () => [['FLUSHDB']], FLUSHALL: () => [['FLUSHALL']] };
+
+const SHAPES: [name: string, rounds: number, options: Partial<StartOptions>][] = [
+  ['appendfsync everysec', 10_000, { options: { appendonly: 'yes', appendfsync: 'everysec' } }],
+  ['appendfsync always', 500, { options: { appendonly: 'yes', appendfsync: 'always' } }],
+  ['everything through the rings', 500, { skeinOptions: { workers: 2, shards: 4, 'cross-shard': 'ring' } }],
+];
+
+describe.each(isStock ? SHAPES.slice(0, 1) : SHAPES)('%s', (_, rounds, options) => {
+  let server: ServerProcess;
+  beforeAll(async () => {
+    server = await servers.start({ command: serverUnderTest(), skeinOptions: { workers: 2, shards: 4 }, ...options });
+  });
+
+  /** Reads a key and writes it, again and again; how often the copy was still there when the reply behind the write came. */
+  async function staleCopies(way: (typeof WAYS)[string], times: number, ...tracking: Command): Promise<number> {
+    const client = new CachingClient(server.port, ...tracking);
+    let stale = 0;
+    for (let round = 0; round < times; round++) {
+      const key = keyOf(round);
+      client.send(['GET', key], (value) => client.cache.set(key, value));
+      for (const command of way(key, round)) client.send(command);
+      client.send(['PING'], () => {
+        if (client.cache.has(key)) stale++;
+      });
+    }
+    await client.call('PING');
+    expect(client.invalidations).toBeGreaterThanOrEqual(times);
+    client.close();
+    return stale;
+  }
+
+  test.each(Object.entries(WAYS))('%s', async (_way, way) => {
+    expect(await staleCopies(way, rounds)).toBe(0);
+  });
+
+  test.each(Object.entries(SLOW_WAYS))('%s', async (_way, way) => {
+    expect(await staleCopies(way, 20)).toBe(0);
+  });
+
+  // Redis tells them at the end of the batch
+  test.skipIf(isStock)('SET, by a client that hears of all keys', async () => {
+    expect(await staleCopies(WAYS.SET, 500, 'BCAST')).toBe(0);
+  });
+
+  test('a pop that was waited for', async () => {
+    const client = new CachingClient(server.port);
+    const other = await server.connect();
+    let stale = 0;
+    for (let round = 0; round < 200; round++) {
+      client.send(['LLEN', 'list'], (length) => client.cache.set('list', length));
+      client.send(['BLPOP', 'list', 0]);
+      client.send(['PING'], () => {
+        if (client.cache.has('list')) stale++;
+      });
+    }
+    for (let round = 0; round < 200; round++) await other.must('RPUSH', 'list', round);
+    await client.call('PING');
+    expect(stale).toBe(0);
+    client.close();
+  });
+
+  test('node-redis with its cache', async () => {
+    const client = createClient({
+      url: `redis://127.0.0.1:${server.port}`,
+      RESP: 3,
+      clientSideCache: { ttl: 0, maxEntries: 0 },
+    });
+    client.on('error', () => {});
+    await client.connect();
+    const stale: string[] = [];
+    for (let round = 0; round < 100; round++) {
+      const key = keyOf(round);
+      const value = String(round);
+      const see = async (way: string, expected: string | null): Promise<void> => {
+        const seen = await client.get(key);
+        if (seen !== expected) stale.push(`${way}: ${seen} in place of ${expected}`);
+      };
+      await client.set(key, value);
+      await see('SET', value);
+      await client.multi().set(key, `${value}m`).exec();
+      await see('EXEC', `${value}m`);
+      await client.eval("return redis.call('SET', KEYS[1], ARGV[1])", { keys: [key], arguments: [`${value}e`] });
+      await see('EVAL', `${value}e`);
+      await client.del(key);
+      await see('DEL', null);
+    }
+    expect(stale).toEqual([]);
+    client.destroy();
+  });
+});
+
+// Redis promises the second to nobody
+test.each(['a client that it redirects to', ...(isStock ? [] : ['another client with copies'])])(
+  '%s gets the invalidation before the writer gets its reply, on the same worker',
+  async (who) => {
+    const server = await servers.start({ command: serverUnderTest(), skeinOptions: { workers: 1, shards: 2 } });
+    const redirects = who.includes('redirects');
+    const listener = new CachingClient(server.port);
+    const id = Number(await listener.call('CLIENT', 'ID'));
+    const writer = new CachingClient(server.port, ...(redirects ? ['REDIRECT', id] : []));
+    let late = 0;
+    for (let round = 0; round < 200; round++) {
+      await (redirects ? writer : listener).call('GET', 'key');
+      const told = listener.invalidations;
+      await writer.call('SET', 'key', round);
+      // in which order this process reads two sockets is the system's choice
+      await turn();
+      if (listener.invalidations === told) late++;
+    }
+    expect(late).toBe(0);
+    listener.close();
+    writer.close();
+  },
+);

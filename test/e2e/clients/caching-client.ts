@@ -1,0 +1,73 @@
+/** A RESP3 client that keeps copies of what it reads, and drops them when the server says so. */
+import net from 'node:net';
+import { decodeReply, type Reply, ReplyPush, replyEnd } from '../../support/reply-reader.ts';
+import { type Command, ConnectionLost, frame } from '../../support/resp-client.ts';
+
+export class CachingClient {
+  readonly cache = new Map<string, Reply>();
+  invalidations = 0;
+  private readonly waiting: ((reply: Reply) => void)[] = [];
+  private answers = 0;
+  /** Commands of this turn, which leave in one write. */
+  private output: Buffer[] = [];
+  private input = Buffer.alloc(0);
+  private readonly socket: net.Socket;
+  private readonly lost: Promise<never>;
+
+  /** `tracking`: options behind CLIENT TRACKING ON. */
+  constructor(port: number, ...tracking: Command) {
+    this.socket = net.connect(port, '127.0.0.1');
+    this.socket.setNoDelay(true);
+    this.socket.on('error', () => {}); // `lost` tells those who wait for a reply
+    this.socket.on('data', (bytes) => this.take(bytes));
+    this.lost = new Promise((_, reject) =>
+      this.socket.on('close', () => reject(new ConnectionLost('connection closed'))),
+    );
+    this.lost.catch(() => {}); // seen by those who wait for a reply
+    this.send(['HELLO', '3']);
+    this.send(['CLIENT', 'TRACKING', 'ON', ...tracking]);
+  }
+
+  /** Commands that are not answered yet. */
+  get owed(): number {
+    return this.waiting.length - this.answers;
+  }
+
+  /** Sends a command; `answered` runs when its reply is met in the stream, before the bytes behind it. */
+  send(command: Command, answered: (reply: Reply) => void = () => {}): void {
+    this.waiting.push(answered);
+    if (this.output.push(frame(command)) > 1) return;
+    queueMicrotask(() => this.socket.write(Buffer.concat(this.output.splice(0))));
+  }
+
+  /** Its reply; rejected where the connection ends first. */
+  call(...command: Command): Promise<Reply> {
+    return Promise.race([new Promise<Reply>((resolve) => this.send(command, resolve)), this.lost]);
+  }
+
+  close(): void {
+    this.socket.destroy();
+  }
+
+  private take(bytes: Buffer): void {
+    this.input = Buffer.concat([this.input, bytes]);
+    let pos = 0;
+    for (let end = replyEnd(this.input, 0); end >= 0; end = pos < this.input.length ? replyEnd(this.input, pos) : -1) {
+      this.onReply(decodeReply(this.input.subarray(pos, end)));
+      pos = end;
+    }
+    this.input = this.input.subarray(pos);
+  }
+
+  private onReply(reply: Reply): void {
+    if (!(reply instanceof ReplyPush)) {
+      if (this.owed === 0) throw new Error('an answer that nobody asked for');
+      return this.waiting[this.answers++](reply);
+    }
+    const [kind, keys] = reply.items as [string, string[] | null];
+    if (kind !== 'invalidate') throw new Error(`a push ${kind}`);
+    this.invalidations++;
+    if (keys === null) this.cache.clear();
+    else for (const key of keys) this.cache.delete(key);
+  }
+}

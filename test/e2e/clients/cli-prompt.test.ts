@@ -1,0 +1,99 @@
+/** `skein cli` on a terminal. */
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
+import { describeWith } from '../../support/describe-with.ts';
+import { SKEIN } from '../../support/server-command.ts';
+import { ServerGroup, type ServerProcess } from '../../support/server-process.ts';
+import { TerminalProgram } from '../../support/terminal-program.ts';
+import { waitUntil } from '../../support/wait-until.ts';
+
+const servers = new ServerGroup();
+const programs: TerminalProgram[] = [];
+let server: ServerProcess;
+beforeAll(async () => {
+  server = await servers.start({ command: SKEIN });
+});
+afterEach(() => {
+  for (const program of programs.splice(0)) program.kill();
+});
+afterAll(() => servers.removeAll());
+
+async function open(): Promise<TerminalProgram> {
+  const args = [...SKEIN.args, 'cli', '-p', String(server.port)];
+  const program = new TerminalProgram(process.execPath, args, { HOME: server.folder });
+  programs.push(program);
+  await program.shows(`127.0.0.1:${server.port}> `);
+  return program;
+}
+
+const CTRL_C = '\x03';
+const CTRL_D = '\x04';
+const LEFT = '\x1b[D';
+const UP = '\x1b[A';
+
+describeWith(['python3'], 'skein cli on a terminal', () => {
+  test('the prompt shows database, transaction and subscription', async () => {
+    const program = await open();
+    await program.type('select 3\r', '[3]> ');
+    await program.type('multi\r', '[3](TX)> ');
+    await program.type('incr n\r', 'QUEUED\n');
+    await program.type('exec\r', '1) (integer) 1\n');
+    await program.type('subscribe news\r', 'press Ctrl-C to quit or any key to type command');
+    const client = await server.connect();
+    await client.call('PUBLISH', 'news', 'hello');
+    await program.shows('3) "hello"\n');
+    await program.type('p', '[3](subscribed mode)> p');
+    await program.type('ing\r', '1) "pong"\n');
+    await program.type(CTRL_C, '[3]> ');
+    await program.type('get n\r', '"1"\n');
+    await program.type(CTRL_D, '\n');
+    expect(await program.exit).toBe(0);
+  });
+
+  test('hints show what is missing, and Tab completes', async () => {
+    const program = await open();
+    await program.type('copy ', 'source destination [DB destination-db] [REPLACE]');
+    expect(await program.type('a b replace ', '[DB destination-db]')).not.toContain('[REPLACE]');
+    // no hint stays in the finished line
+    expect(await program.type('\r', '(integer) 0\n')).not.toContain('DB');
+    // a line that ends while the cursor is inside stays whole
+    await program.type('echo wordsx', 'wordsx');
+    await program.type(`${LEFT}\x7f`, 'x');
+    await program.type('\r', '"wordx"\n');
+    await program.type('dbs\t', 'dbsize');
+    await program.type('\r', '(integer) ');
+    await program.type('help get\r', 'GET key\n');
+    await program.type(':set nohints\r', '> ');
+    await program.type('get', 'get');
+    expect(await program.type(' k\r', '(nil)\n')).not.toContain('key');
+  });
+
+  test('Ctrl-C ends a command that waits, then the program', async () => {
+    const program = await open();
+    await program.type('blpop none 0\r', '\n');
+    const client = await server.connect();
+    await waitUntil('the client waits', async () =>
+      String(await client.call('INFO', 'clients')).includes('blocked_clients:1'),
+    );
+    await program.type(CTRL_C, '> ');
+    await program.type('ping\r', 'PONG\n');
+    await program.type(CTRL_C, '\n');
+    expect(await program.exit).toBe(0);
+  });
+
+  test('the history outlives the session, and has no passwords', async () => {
+    const first = await open();
+    await first.type('echo remembered\r', '"remembered"\n');
+    await first.type('config set requirepass ""\r', 'OK\n');
+    await first.type('auth default secret\r', '> ');
+    // the session itself knows it
+    await first.type(UP, 'auth default secret');
+    first.kill();
+    const second = await open();
+    await second.type(UP, 'echo remembered');
+    const file = readFileSync(join(server.folder, '.rediscli_history'), 'utf8');
+    expect(file).toContain('echo remembered\n');
+    expect(file).not.toMatch(/auth|requirepass/);
+  });
+});

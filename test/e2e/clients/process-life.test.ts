@@ -1,0 +1,168 @@
+/** The process as its operator sees it: how it starts, listens, rests, ends. */
+import { existsSync, mkdirSync, readFileSync, rmSync, statSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterEach, describe, expect, test } from 'vitest';
+import { ReplyError } from '../../support/reply-reader.ts';
+import { ConnectionLost, frame, RespClient } from '../../support/resp-client.ts';
+import { serverUnderTest } from '../../support/server-command.ts';
+import { type Options, ServerGroup, ServerProcess } from '../../support/server-process.ts';
+import { waitUntil } from '../../support/wait-until.ts';
+import { SHAPES, startShape } from './client-shapes.ts';
+
+const command = serverUnderTest();
+const stock = command.kind === 'stock';
+const OK = Buffer.from('+OK');
+const CLEAN = { code: 0, signal: null };
+const servers = new ServerGroup();
+afterEach(() => servers.removeAll());
+
+const AOF = { appendonly: 'yes', appendfsync: 'everysec' };
+const start = (options: Options = {}) =>
+  startShape(servers, SHAPES[0], { options: { 'enable-debug-command': 'yes', ...options } });
+
+describe('ways in', () => {
+  test('a Unix socket beside the port', async () => {
+    const server = await startShape(servers, SHAPES[0], {
+      options: { unixsocket: 'server.sock', unixsocketperm: 700 },
+    });
+    const path = join(server.folder, 'server.sock');
+    const [unix, tcp] = [await RespClient.connect(path), await server.connect()];
+    expect(await unix.call('SET', 'k', 'v')).toBe('OK');
+    expect(await tcp.call('GET', 'k')).toBe('v');
+    expect(statSync(path).mode & 0o777).toBe(0o700);
+    expect(String(await unix.call('CLIENT', 'INFO'))).toMatch(/ addr=\S*server.sock:0 .* flags=U /);
+    await tcp.must('CONFIG', 'SET', 'maxclients', 2);
+    const third = await RespClient.connect(path);
+    expect(String(await third.nextReply())).toContain('max number of clients reached');
+    await third.closed;
+    const replies = await unix.pipeline(Array.from({ length: 2000 }, (_, i) => ['ECHO', i]));
+    expect(replies).toEqual(Array.from({ length: 2000 }, (_, i) => String(i)));
+    expect(await server.stop()).toEqual(CLEAN);
+    expect(existsSync(path)).toBe(false);
+  });
+
+  test('requirepass', async () => {
+    const server = await start({ requirepass: 'geheim' });
+    const client = await server.connect();
+    expect(await client.call('GET', 'k')).toEqual(new ReplyError('NOAUTH Authentication required.'));
+    expect(await client.call('AUTH', 'geheim')).toBe('OK');
+    expect(await client.call('GET', 'k')).toBe(null);
+    expect(await client.call('CONFIG', 'SET', 'requirepass', 'neu')).toBe('OK');
+    expect(await client.call('GET', 'k')).toBe(null);
+    const late = await server.connect();
+    expect(await late.call('HELLO', 3, 'AUTH', 'default', 'geheim')).toBeInstanceOf(ReplyError);
+    expect(await late.call('HELLO', 3, 'AUTH', 'default', 'neu')).toBeInstanceOf(Map);
+  });
+
+  test('a port that is taken ends the start with a line that says so', async () => {
+    const first = await start({ pidfile: 'server.pid' });
+    const pidfile = join(first.folder, 'server.pid');
+    const second = await ServerProcess.spawn({ command, port: first.port, options: { pidfile } });
+    servers.add(second);
+    expect((await second.exit()).code).toBe(1);
+    expect(second.log()).toContain(`Failed listening on port ${first.port}`);
+    expect(Number(readFileSync(pidfile, 'utf8'))).toBe(first.pid);
+    expect(await first.stop()).toEqual(CLEAN);
+    expect(existsSync(pidfile)).toBe(false);
+  });
+});
+
+describe('ways out', () => {
+  test.each(['SIGTERM', 'SIGINT'] as const)('%s ends it in order, with nothing lost', async (signal) => {
+    const server = await start(AOF);
+    const client = await server.connect();
+    await client.pipeline(Array.from({ length: 500 }, (_, i) => ['SET', `k:${i}`, i]));
+    server.signal(signal);
+    expect(await server.exit()).toEqual(CLEAN);
+    await client.closed;
+    const again = servers.add(await server.restart());
+    expect(await (await again.connect()).call('DBSIZE')).toBe(500);
+  });
+
+  test('replies that are owed leave before a shutdown', async () => {
+    const server = await start(AOF);
+    const client = await server.connect();
+    const other = await server.connect();
+    const owed = client.pipelineEach(Array.from({ length: 5000 }, (_, i) => ['SET', `k:${i}`, i]));
+    await owed[0];
+    other.send(frame(['SHUTDOWN']));
+    const settled = await Promise.allSettled(owed);
+    // what comes too late may be refused, but not answered with OK and lost
+    const answered = settled.filter((one) => one.status === 'fulfilled' && one.value[0] === OK[0]).length;
+    expect(await server.exit()).toEqual(CLEAN);
+    await expect(other.nextReply()).rejects.toThrow(ConnectionLost);
+    const again = servers.add(await server.restart());
+    const present = Number(await (await again.connect()).call('DBSIZE'));
+    expect(present).toBeGreaterThanOrEqual(answered);
+  });
+
+  test('under npm start Ctrl-C comes twice, from the terminal and from npm, and is one wish', async () => {
+    const env = { npm_lifecycle_event: 'start' };
+    const server = await startShape(servers, SHAPES[0], { options: { save: '3600 1' }, env });
+    const client = await server.connect();
+    await client.must('SET', 'kept', 'yes');
+    server.signal('SIGINT');
+    server.signal('SIGTERM');
+    expect(await server.exit()).toEqual(CLEAN);
+    const again = servers.add(await server.restart());
+    expect(await (await again.connect()).call('GET', 'kept')).toBe('yes');
+  });
+
+  test('a signal whose snapshot fails is refused, and the next one tries again', async () => {
+    const server = await start({ save: '3600 1' });
+    const client = await server.connect();
+    await client.must('SET', 'kept', 'yes');
+    // no file can take the place of a folder that is not empty
+    const place = join(server.folder, 'dump.rdb');
+    mkdirSync(join(place, 'in-the-way'), { recursive: true });
+    server.signal('SIGTERM');
+    await waitUntil('a refusal', async () => server.log().includes("can't exit"));
+    await client.must('SET', 'later', 'yes');
+    rmSync(place, { recursive: true });
+    server.signal('SIGTERM');
+    expect(await server.exit()).toEqual(CLEAN);
+    const again = servers.add(await server.restart());
+    expect(await (await again.connect()).call('MGET', 'kept', 'later')).toEqual(['yes', 'yes']);
+  });
+
+  test.each(['NOSAVE', 'NOW', 'FORCE'])('SHUTDOWN %s', async (option) => {
+    const server = await start();
+    const client = await server.connect();
+    client.send(frame(['SHUTDOWN', option]));
+    expect(await server.exit()).toEqual(CLEAN);
+    await client.closed;
+  });
+
+  test('SHUTDOWN with a wrong option is an error, and nothing ends', async () => {
+    const server = await start();
+    const client = await server.connect();
+    expect(await client.call('SHUTDOWN', 'LATER')).toEqual(new ReplyError('ERR syntax error'));
+    expect(await client.call('PING')).toBe('PONG');
+  });
+
+  test.skipIf(stock).each(['PANIC', 'SEGFAULT'])(
+    'a worker that dies (DEBUG %s) takes the process down',
+    async (how) => {
+      const server = await start(AOF);
+      const client = await server.connect();
+      const others = await Promise.all(Array.from({ length: 3 }, () => server.connect()));
+      await client.must('SET', 'kept', 'yes');
+      client.send(frame(['DEBUG', how]));
+      const { code, signal } = await server.exit();
+      expect(code === 0 && signal === null).toBe(false);
+      for (const one of [client, ...others]) await one.closed;
+      expect(server.log()).toMatch(/worker \d/);
+      const again = servers.add(await server.restart());
+      expect(await (await again.connect()).call('GET', 'kept')).toBe('yes');
+    },
+  );
+
+  test.skipIf(stock)('a closed standard output does not stop it', async () => {
+    const server = await start();
+    server.closeOutput();
+    const client = await server.connect();
+    expect(await client.call('DEBUG', 'LOG', 'into the void')).toBe('OK');
+    expect(await client.call('PING')).toBe('PONG');
+    expect(await server.stop()).toEqual(CLEAN);
+  });
+});

@@ -1,0 +1,84 @@
+/**
+ * Clients that keep copies of what they read, as CLIENT TRACKING allows, on several workers, while others write: once all is quiet,
+ * no copy may differ from the truth (rule "durable before visible"). Reads go through the ring, too, where invalidations could overtake their replies.
+ */
+import { afterAll, describe, expect, test } from 'vitest';
+import type { Reply } from '../../support/reply-reader.ts';
+import type { RespClient } from '../../support/resp-client.ts';
+import { serverUnderTest } from '../../support/server-command.ts';
+import { ServerGroup } from '../../support/server-process.ts';
+import { PATIENCE_MS, waitUntil } from '../../support/wait-until.ts';
+import { CachingClient } from './caching-client.ts';
+
+const servers = new ServerGroup();
+afterAll(() => servers.removeAll());
+
+const KEYS = Array.from({ length: 16 }, (_, i) => `k${i}`);
+const READERS = 24;
+const WRITERS = 4;
+/** Commands that a writer has under way. */
+const WRITES_AT_ONCE = 16;
+/** The readers go on until this many of their copies were invalidated. */
+const INVALIDATIONS = 5000;
+
+/** Reads what it has no copy of, as an application would: so a copy that is not true stays for good. */
+class Reader extends CachingClient {
+  private readonly asked = new Set<string>();
+
+  get(key: string): void {
+    if (this.cache.has(key) || this.asked.has(key)) return;
+    this.asked.add(key);
+    this.send(['GET', key], (value) => {
+      this.asked.delete(key);
+      this.cache.set(key, value);
+    });
+  }
+}
+
+describe.each(['auto', 'ring'])('client-side caching, cross-shard %s', (crossShard) => {
+  test('no copy stays that is not true', async () => {
+    const server = await servers.start({
+      command: serverUnderTest(),
+      options: { appendonly: 'yes', appendfsync: 'everysec' },
+      skeinOptions: { workers: 3, shards: 4, 'cross-shard': crossShard },
+    });
+    const readers = Array.from({ length: READERS }, () => new Reader(server.port));
+    const writers = await Promise.all(Array.from({ length: WRITERS }, () => server.connect()));
+    let seed = 1;
+    const random = (below: number): number => {
+      seed = (Math.imul(seed, 1664525) + 1013904223) >>> 0;
+      return (seed >>> 8) % below;
+    };
+    let reading = true;
+    let version = 0;
+    const write = (writer: RespClient): Promise<Reply> => {
+      const [a, b] = [KEYS[random(KEYS.length)], KEYS[random(KEYS.length)]];
+      const value = String(++version);
+      if (version % 5 === 0) return writer.call('DEL', a);
+      if (version % 7 === 0) return writer.call('MSET', a, value, b, value);
+      return writer.call('SET', a, value);
+    };
+    const writing = writers.map(async (writer) => {
+      while (reading) await Promise.all(Array.from({ length: WRITES_AT_ONCE }, () => write(writer)));
+    });
+    const readOn = (): boolean => {
+      for (const reader of readers) for (let n = random(4); n >= 0; n--) reader.get(KEYS[random(KEYS.length)]);
+      return readers.reduce((sum, reader) => sum + reader.invalidations, 0) > INVALIDATIONS;
+    };
+    await waitUntil('enough invalidations', readOn, 3 * PATIENCE_MS, 0);
+    reading = false;
+    await Promise.all(writing);
+    await waitUntil('all answers', () => readers.every((reader) => reader.owed === 0));
+    const truth = (await writers[0].call('MGET', ...KEYS)) as (string | null)[];
+    const stale = (): string[] =>
+      readers.flatMap((reader, r) =>
+        KEYS.flatMap((key, i) => {
+          const copy = reader.cache.get(key);
+          return copy === undefined || copy === truth[i] ? [] : [`reader ${r}: ${key} is ${truth[i]}, not ${copy}`];
+        }),
+      );
+    await waitUntil('the last invalidations', () => stale().length === 0).catch(() => {});
+    expect(stale()).toEqual([]);
+    for (const reader of readers) reader.close();
+  });
+});

@@ -1,0 +1,158 @@
+/** The load generator and the recorder, against Skein and Redis. A run of 0 ms sends one pipeline per client. */
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
+import { IMITATIONS } from '../../../src/tools/tune/imitations.ts';
+import { LoadGenerator } from '../../../src/tools/tune/load-generator.ts';
+import { record } from '../../../src/tools/tune/recorder.ts';
+import { gapsOf } from '../../../src/tools/tune/recording.ts';
+import { parseTuneOptions } from '../../../src/tools/tune/tune-options.ts';
+import { USUAL_WORKLOAD, type Workload } from '../../../src/tools/tune/workload.ts';
+import { createKeys } from '../../../src/tools/tune/workload-data.ts';
+import { makeCertificate, writeCertificate } from '../../support/certificates.ts';
+import { describeWith } from '../../support/describe-with.ts';
+import type { RespClient } from '../../support/resp-client.ts';
+import { type ServerCommand, SKEIN, STOCK } from '../../support/server-command.ts';
+import { freePort, ServerProcess } from '../../support/server-process.ts';
+import { waitUntil } from '../../support/wait-until.ts';
+
+const SMALL: Workload = { ...USUAL_WORKLOAD, keys: 70, clients: 5, pipeline: 8 };
+const generator = new LoadGenerator(2);
+const folder = mkdtempSync(join(tmpdir(), 'skein-test-'));
+const authority = makeCertificate('authority');
+const ca = writeCertificate(folder, authority).cert;
+const { cert, key } = writeCertificate(folder, makeCertificate('server', authority));
+afterAll(async () => {
+  await generator.close();
+  rmSync(folder, { recursive: true });
+});
+
+function against(command: ServerCommand): void {
+  let server: ServerProcess;
+  let admin: RespClient;
+  let tlsPort: number;
+  let target: { port: number };
+  const info = async () => String(await admin.must('INFO', 'all'));
+  const calls = async () =>
+    Object.fromEntries(
+      [...(await info()).matchAll(/cmdstat_(\S+):calls=(\d+)/g)].map(([, name, n]) => [name, Number(n)]),
+    );
+  const recorded = (...args: string[]) => parseTuneOptions(['--record', ...args]).recordedServer!;
+  const prepare = async (workload: Workload) => {
+    await createKeys(target, workload);
+    await admin.must('CONFIG', 'RESETSTAT');
+  };
+
+  beforeAll(async () => {
+    tlsPort = await freePort();
+    const tls = { 'tls-port': tlsPort, 'tls-cert-file': cert, 'tls-key-file': key, 'tls-ca-cert-file': ca };
+    server = await ServerProcess.start({
+      command,
+      options: { ...tls, appendonly: 'yes', appendfsync: 'no' },
+      skeinOptions: { workers: 2 },
+    });
+    target = { port: server.port };
+    admin = await server.connect();
+  });
+  beforeEach(async () => void (await admin.must('FLUSHALL')));
+  afterAll(() => server.remove());
+
+  test.each(['all', 'client', 'one'] as const)(
+    'counts what the server counts, and finds every key: slots %s',
+    async (slots) => {
+      await prepare({ ...SMALL, slots });
+      const run = await generator.measure(target, { ...SMALL, slots }, 50, 0);
+      const { get, set = 0 } = await calls();
+      expect(run.commands).toBe(get + set);
+      expect(await info()).toContain('keyspace_misses:0\r');
+      const keys = (await admin.must('KEYS', '*')) as string[];
+      expect(keys).toHaveLength(70);
+      expect(new Set(keys.flatMap((name) => name.match(/\{.*\}/) ?? [])).size).toBe(
+        { all: 0, client: 5, one: 1 }[slots],
+      );
+    },
+  );
+
+  test('sends every imitation without an error, by its weight', async () => {
+    const mix = { ...Object.fromEntries([...IMITATIONS.keys()].map((name) => [name, 1])), get: IMITATIONS.size - 1 };
+    const workload = { ...SMALL, mix, pipeline: 2000 };
+    await prepare(workload);
+    expect((await generator.measure(target, workload, 0)).commands).toBe(10_000);
+    const seen = await calls();
+    expect(Object.keys(mix).filter((name) => !(name in seen))).toEqual([]);
+    // ten standard deviations
+    expect(seen['get'] / 10_000).toBeCloseTo(0.5, 1);
+  });
+
+  test('sends pipelines that are larger than a socket takes', async () => {
+    await prepare(SMALL);
+    await generator.measure(target, { ...SMALL, mix: { set: 1 }, valueBytes: 1 << 20, clients: 3 }, 0);
+    expect((await calls())['set']).toBe(24);
+  });
+
+  test('an error reply or a lost connection fails the run', async () => {
+    await admin.must('RPUSH', 'string:000000000', 'x');
+    await expect(generator.measure(target, { ...SMALL, mix: { get: 1 }, keys: 1 }, 0)).rejects.toThrow('WRONGTYPE');
+    await prepare(SMALL);
+    const failure = generator.measure(target, { ...SMALL, mix: { incr: 1 } }, 600_000).catch((error) => error);
+    await waitUntil('the load runs', async () => 'incr' in (await calls()));
+    await admin.must('CLIENT', 'KILL', 'TYPE', 'normal');
+    expect(String(await failure)).toMatch(/closed|ECONNRESET|EPIPE/);
+  });
+
+  test('a recording has the shape of the load, and asks for statistics only', async () => {
+    await prepare({ ...SMALL, valueBytes: 500 });
+    const other = await server.connect();
+    await waitUntil('earlier clients are gone', async () => (await info()).includes('connected_clients:2\r'));
+    const name = 'string:000000001';
+    const recording = await record(recorded(`127.0.0.1:${server.port}`), 3600, async () => {
+      for (let n = 0; n < 100; n++)
+        await other.pipeline([
+          ['SET', name, 'x'.repeat(500)],
+          ['GET', name],
+          ['GET', name],
+          ['GET', 'string:not-there'],
+        ]);
+      await admin.must('EVAL', 'return 1', 0);
+    });
+    other.close();
+    const workload = {
+      mix: { get: 300, set: 100 },
+      valueBytes: expect.closeTo(500, -1),
+      keys: 70,
+      clients: 2,
+      pipeline: 4,
+      slots: 'all',
+    };
+    expect(recording).toEqual({ workload, fsync: 'no', notImitated: { eval: 1 } });
+    expect(gapsOf(recording)[0]).toBe('Cannot imitate: EVAL 0.249 %.');
+    expect(
+      Object.keys(await calls())
+        .sort()
+        .join(' '),
+    ).toBe('client|list config|get config|resetstat eval get info set');
+  });
+
+  test('records over TLS, as a user who may only run INFO', async () => {
+    await admin.must('ACL', 'SETUSER', 'watcher', 'on', '>secret', '+info');
+    const access = [
+      `127.0.0.1:${tlsPort}`,
+      '--cacert',
+      ca,
+      '--cert',
+      cert,
+      '--key',
+      key,
+      '--user',
+      'watcher',
+      '--pass',
+    ];
+    const recording = await record(recorded(...access, 'secret'), 1, () => admin.must('INCR', 'n'));
+    expect(recording).toMatchObject({ workload: { mix: { incr: 1 } }, fsync: null });
+    await expect(record(recorded(...access, 'wrong'), 1)).rejects.toThrow('WRONGPASS');
+  });
+}
+
+describe('Skein', () => against(SKEIN));
+describeWith(['redis-server'], 'Redis', () => against(STOCK));

@@ -1,0 +1,153 @@
+/** Client libraries and BullMQ write to one slot, while it moves and its master changes. */
+import { Queue, Worker } from 'bullmq';
+import { Cluster } from 'ioredis';
+import { createCluster } from 'redis';
+import { createCluster as createCluster6 } from 'redis-6';
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { serverUnderTest } from '../../support/server-command.ts';
+import { ServerGroup } from '../../support/server-process.ts';
+import { PATIENCE_MS } from '../../support/wait-until.ts';
+import { LibraryWriters } from '../server/library-writers.ts';
+import { tagOfSlot } from './routing-client.ts';
+import { TestCluster } from './test-cluster.ts';
+
+const TESTED = serverUnderTest();
+const SLOT = 100;
+const TAG = tagOfSlot(SLOT);
+const JOBS = 'BullMQ';
+const servers = new ServerGroup();
+const writers = new LibraryWriters();
+const finishedJobs = new Set<string>();
+const ignore = (): void => {};
+let cluster: TestCluster;
+
+const addresses = () => cluster.nodes.map(({ host, port }) => ({ host, port }));
+
+function ioredis(): Cluster {
+  const options = {
+    slotsRefreshTimeout: PATIENCE_MS,
+    maxRedirections: 1000,
+    redisOptions: { maxRetriesPerRequest: null },
+  };
+  return new Cluster(addresses(), options).on('error', ignore);
+}
+
+async function startNodeRedis(): Promise<void> {
+  const options = { rootNodes: addresses().map((socket) => ({ socket })), maxCommandRedirections: 1000 };
+  const five = await createCluster(options).on('error', ignore).connect();
+  writers.add(
+    `${TAG}node-redis 5`,
+    (key, member) => five.sAdd(key, member),
+    () => five.destroy(),
+  );
+  const six = await createCluster6({ ...options, topologyRefreshOnReconnectionAttemptStrategy: 500 })
+    .on('error', ignore)
+    .connect();
+  writers.add(
+    `${TAG}node-redis 6`,
+    (key, member) => six.sAdd(key, member),
+    () => six.destroy(),
+  );
+}
+
+function startBullMq(): void {
+  const options = { connection: ioredis(), prefix: TAG };
+  writers.endings.push(() => options.connection.disconnect());
+  const queue = new Queue('jobs', options).on('error', ignore);
+  // a job that a killed master has handed out comes back as a stalled one
+  const limits = {
+    lockDuration: 2000,
+    stalledInterval: 500,
+    maxStalledCount: 100,
+    runRetryDelay: 100,
+    drainDelay: 1,
+    concurrency: 4,
+  };
+  const worker = new Worker('jobs', async (job) => void finishedJobs.add(job.name), { ...options, ...limits }).on(
+    'error',
+    ignore,
+  );
+  writers.add(
+    JOBS,
+    (_key, member) => queue.add(member, {}),
+    () => Promise.all([worker.close(true), queue.close()]),
+  );
+}
+
+async function expectKept(acknowledged = structuredClone(writers.acknowledged)): Promise<void> {
+  const owner = await cluster.ownerOf(SLOT);
+  for (const [key, members] of acknowledged) {
+    if (key === JOBS) await cluster.until('all jobs have run', () => members.every((job) => finishedJobs.has(job)));
+    else expect(await owner.must('SMEMBERS', key), key).toEqual(expect.arrayContaining(members));
+  }
+}
+
+beforeAll(async () => {
+  const options = { 'cluster-replica-validity-factor': 0, 'cluster-allow-replica-migration': 'no' };
+  cluster = await TestCluster.start(servers, { masters: [TESTED, TESTED, TESTED], replicas: [TESTED], options });
+  // The last master will fail. redis-py 4.3 cannot read the slots while the first one is dead, with Redis too.
+  await cluster.replicate(cluster.nodes[3], cluster.nodes[2]);
+  await cluster.settled();
+  writers.addIoredis(`${TAG}ioredis`, ioredis());
+  writers.addPython(`${TAG}redis-py`, 'cluster', cluster.nodes);
+  await startNodeRedis();
+  startBullMq();
+  await writers.goOn(cluster);
+});
+afterAll(async () => {
+  await writers.end();
+  await servers.removeAll();
+});
+
+test('the slot moves key by key', async () => {
+  const [source, target] = cluster.nodes;
+  await cluster.openSlot(SLOT, source, target);
+  await source.must(
+    'MIGRATE',
+    target.host,
+    target.port,
+    '',
+    0,
+    PATIENCE_MS,
+    'KEYS',
+    ...[...writers.acknowledged.keys()].filter((key) => key !== JOBS),
+  );
+  // The writers follow ASK now. BullMQ's scripts name keys that do not exist, so they get TRYAGAIN until the slot is closed.
+  await writers.goOn(cluster, JOBS);
+  await cluster.moveSlot(SLOT, source, target);
+  await cluster.settled();
+  await writers.goOn(cluster);
+  await expectKept();
+});
+
+test('the slot moves atomically', async () => {
+  const [, source, target] = cluster.nodes;
+  if (TESTED.kind === 'skein') await cluster.moveAtomically(SLOT, SLOT, source, target);
+  else await cluster.moveSlot(SLOT, source, target);
+  await writers.goOn(cluster);
+  await expectKept();
+});
+
+test('a manual failover', async () => {
+  await cluster.failOver(cluster.nodes[3]);
+  await writers.goOn(cluster);
+  await expectKept();
+});
+
+test('the master is killed', async () => {
+  const [, , replica, master] = cluster.nodes;
+  // it reads the slots again only after MOVED, with Redis too
+  const stuck = `${TAG}node-redis 5`;
+  const replicated = structuredClone(writers.acknowledged);
+  await cluster.inSync(replica, master);
+  await master.kill();
+  await cluster.configure('cluster-node-timeout', 1000);
+  await cluster.until('the replica takes over', () => replica.isMaster());
+  await cluster.configure('cluster-node-timeout', 15_000);
+  await cluster.settled();
+  await writers.goOn(cluster, stuck);
+  for (const members of writers.acknowledged.values()) members.length = 0;
+  await writers.goOn(cluster, stuck);
+  await expectKept(replicated);
+  await expectKept();
+});

@@ -1,0 +1,81 @@
+/** Servers with `cluster-ports`, and what tests ask their nodes. */
+import { once } from 'node:events';
+import net from 'node:net';
+import { onTestFinished } from 'vitest';
+import { freePorts } from '../../support/free-port.ts';
+import type { Reply } from '../../support/reply-reader.ts';
+import { type Command, RespClient } from '../../support/resp-client.ts';
+import { SKEIN } from '../../support/server-command.ts';
+import type { Options, ServerGroup, ServerProcess } from '../../support/server-process.ts';
+
+export const HOST = '127.0.0.1';
+export const KEYS = Array.from({ length: 300 }, (_, i) => `key:${i}`).sort();
+
+/** With `cross-shard ring`, INFO counts each command that arrives at another worker than the owner of its key. */
+export const PORTED: Options = {
+  'cluster-ports': 'yes',
+  workers: 3,
+  shards: 6,
+  'cross-shard': 'ring',
+  'shard-balancing': 'no',
+  'connection-routing': 'slot',
+  'enable-debug-command': 'yes',
+};
+
+export async function startPorted(servers: ServerGroup, options: Options = {}): Promise<ServerProcess> {
+  return servers.start({ command: SKEIN, port: await freePorts(7), skeinOptions: { ...PORTED, ...options } });
+}
+
+export async function forwarded(client: RespClient): Promise<number> {
+  return Number(/forwarded_commands:(\d+)/.exec((await client.must('INFO', 'stats')) as string)![1]);
+}
+
+export type SlotEntry = [first: number, last: number, master: [ip: string, port: number, id: string, names: Reply]];
+
+export async function slotMap(client: RespClient): Promise<SlotEntry[]> {
+  return (await client.must('CLUSTER', 'SLOTS')) as SlotEntry[];
+}
+
+export async function masterPorts(client: RespClient): Promise<number[]> {
+  return [...new Set((await slotMap(client)).map(([, , [, port]]) => port))].sort();
+}
+
+/** A connection to each master that CLUSTER SLOTS names now. */
+export async function connectMasters(client: RespClient): Promise<RespClient[]> {
+  return Promise.all((await masterPorts(client)).map((port) => RespClient.connect(port)));
+}
+
+export function askAll<T extends Reply>(nodes: readonly RespClient[], ...command: Command): Promise<T[]> {
+  return Promise.all(nodes.map((node) => node.must(...command) as Promise<T>));
+}
+
+export function sum(numbers: readonly number[]): number {
+  return numbers.reduce((a, b) => a + b, 0);
+}
+
+/** Scans node after node. Returns the keys sorted, with repetitions. */
+export async function scanAll(
+  nodes: readonly RespClient[],
+  options: Command,
+  afterCall = async () => {},
+): Promise<string[]> {
+  const found: string[] = [];
+  for (const node of nodes) {
+    let cursor = '0';
+    do {
+      const [next, keys] = (await node.must('SCAN', cursor, ...options)) as [string, string[]];
+      found.push(...keys);
+      cursor = next;
+      await afterCall();
+    } while (cursor !== '0');
+  }
+  return found.sort();
+}
+
+/** Takes a port until the test ends. */
+export async function occupy(port: number): Promise<net.Server> {
+  const server = net.createServer().listen(port, HOST);
+  onTestFinished(() => void server.close());
+  await once(server, 'listening');
+  return server;
+}

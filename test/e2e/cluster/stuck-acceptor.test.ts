@@ -1,0 +1,56 @@
+/** A node whose main thread stands still takes no connections, so it must not look healthy on the bus. */
+import { afterAll, expect, test } from 'vitest';
+import { SettingsStore } from '../../../src/config/settings-store.ts';
+import { LocalWatch } from '../../../src/features/cluster/node/local-watch.ts';
+import { createProcessMemory } from '../../../src/server/main/process-memory.ts';
+import { ACCEPTOR, FIRST_WORKER } from '../../../src/storage/shard/shared-memory.ts';
+import { SKEIN, STOCK } from '../../support/server-command.ts';
+import { ServerGroup } from '../../support/server-process.ts';
+import { ClusterNode } from './cluster-node.ts';
+import { TestCluster } from './test-cluster.ts';
+
+/** Only the main thread gets signals. */
+const STOP_AT_SIGNAL = `data:text/javascript,process.on('SIGUSR2', () => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0))`;
+
+const servers = new ServerGroup();
+afterAll(() => servers.removeAll());
+
+test('a master with a stuck acceptor is replaced', async () => {
+  const cluster = new TestCluster(servers);
+  const master = await ClusterNode.start(servers, {
+    command: SKEIN,
+    options: { 'cluster-enabled': 'yes', workers: 1 },
+    nodeOptions: ['--import', STOP_AT_SIGNAL],
+  });
+  cluster.nodes.push(master);
+  const [healthy] = await cluster.startNodes([SKEIN]);
+  const [, replica] = await cluster.startNodes([STOCK, STOCK]);
+  await cluster.form(3);
+  await cluster.configure('cluster-replica-validity-factor', 0);
+  await cluster.configure('cluster-node-timeout', 2000);
+  master.server.signal('SIGUSR2');
+  await cluster.until('the replica takes over', () => replica.isMaster());
+  await master.kill();
+  // it has run for longer than the limit, too
+  expect(healthy.server.log()).not.toContain('The main thread');
+});
+
+test('the acceptor may pause for less than the node timeout, again and again', () => {
+  const settingsMemory = SettingsStore.create(new Map());
+  const settings = new SettingsStore(settingsMemory);
+  const memory = createProcessMemory(settings, settingsMemory, 1, { shards: 1 }, 0, 1 << 26);
+  const watch = new LocalWatch(memory, settings, () => {});
+  const { heartbeats } = watch.access;
+  let nowMs = 0;
+  const isStuckAfter = (pauseMs: number, tickMs = 100) => {
+    heartbeats.beat(ACCEPTOR, nowMs);
+    for (const endMs = nowMs + pauseMs; nowMs < endMs; nowMs += tickMs) {
+      heartbeats.beat(FIRST_WORKER, nowMs);
+      watch.facts(nowMs);
+    }
+    return watch.facts(nowMs).isStuck;
+  };
+  expect([14_000, 14_000, 16_000, 100].map((ms) => isStuckAfter(ms))).toEqual([false, false, true, false]);
+  // the whole process was stopped
+  expect(isStuckAfter(60_000, 60_000)).toBe(false);
+});

@@ -1,0 +1,81 @@
+/**
+ * A file system that the kernel makes read-only under a running server, as it does after an error of the disk: writes are refused and
+ * reads served, nothing that works on the files is stuck, and when the disk is mounted anew everything acknowledged is there.
+ */
+import { afterEach, describe, expect, test } from 'vitest';
+import { seedOf } from '../../support/property-seed.ts';
+import { ReplyError } from '../../support/reply-reader.ts';
+import { SKEIN, serverUnderTest } from '../../support/server-command.ts';
+import { ServerGroup } from '../../support/server-process.ts';
+import { waitUntil } from '../../support/wait-until.ts';
+import { noteFaults } from './fault-tally.ts';
+import { canMakeReadOnly, LoopDisk } from './loop-disk.ts';
+import { WriteLoad } from './write-load.ts';
+
+const SEED = seedOf('CRASH_SEED');
+const DISK_MEGABYTES = 64;
+const WRITERS = 3;
+const ENOUGH_WRITES = 300;
+
+const can = serverUnderTest().kind !== 'stock' && (await canMakeReadOnly());
+if (!can) process.stderr.write('no disk turns read-only: this machine lets us make none that could\n');
+
+const servers = new ServerGroup();
+let disk: LoopDisk | null = null;
+afterEach(async () => {
+  await servers.removeAll();
+  await disk?.remove();
+  disk = null;
+});
+
+describe.skipIf(!can)(`a disk that turns read-only (seed ${SEED})`, () => {
+  test.each(['always', 'everysec'])('appendfsync %s', async (appendfsync) => {
+    disk = new LoopDisk(DISK_MEGABYTES);
+    const options = { appendonly: 'yes', appendfsync, save: [900, 100_000] };
+    const server = await servers.start({
+      command: SKEIN,
+      folder: disk.folder,
+      options,
+      skeinOptions: { workers: 2, shards: 2 },
+    });
+    const load = new WriteLoad(WRITERS, SEED);
+    await load.begin(server);
+    await waitUntil('writes', () => load.acknowledged >= ENOUGH_WRITES);
+    // No sync is under way at that moment: ext4 (Linux 6.18) answers now and then that such a one went well, and has lost the bytes. Seen
+    // with a program of ten lines that writes, syncs and notes: 1 of 75 files ended short of what was synced.
+    await load.end();
+    disk.becomeReadOnly();
+    await load.begin(server);
+    noteFaults('disks that turn read-only');
+    await waitUntil('the failure in the log', () => server.log().includes('cannot be written'));
+    const client = await server.connect();
+    expect(String(((await client.call('SET', 'other', '1')) as ReplyError).message)).toMatch(/^MISCONF /);
+    expect(await client.call('GET', 'none')).toBe(null);
+    expect(await client.call('DBSIZE')).toBeGreaterThan(0);
+    for (const command of [['SAVE'], ['BGREWRITEAOF'], ['SHUTDOWN']])
+      expect(await client.call(...command), command.join(' ')).toBeInstanceOf(ReplyError);
+    expect(await client.call('BGSAVE')).toBe('Background saving started');
+    await waitUntil('nothing is under way', async () =>
+      /bgsave_in_progress:0[\s\S]*bgsave_status:err[\s\S]*rewrite_in_progress:0/.test(
+        String(await client.call('INFO', 'persistence')),
+      ),
+    );
+    expect(String(await client.call('INFO', 'persistence'))).toMatch(/aof_last_write_status:err/);
+    // who was promised stable storage is owed an answer; else the server may go on without a journal
+    await client.must('CONFIG', 'SET', 'stop-writes-on-bgsave-error', 'no');
+    const off = await client.call('CONFIG', 'SET', 'appendonly', 'no');
+    const then = await client.call('SET', 'other', '1');
+    if (appendfsync === 'always') {
+      expect((off as ReplyError).message).toContain('the journal cannot be written');
+      expect(then).toBeInstanceOf(ReplyError);
+    } else expect([off, then]).toEqual(['OK', 'OK']);
+    expect(server.log()).toMatch(/cannot be written: (read-only file system|i\/o error|structure needs cleaning)/i);
+    await server.kill();
+    await load.end();
+    await disk.restore();
+    const again = servers.add(await server.restart());
+    // what everysec had not yet synced is gone with the disk's cache
+    if (appendfsync === 'always') await load.check(again);
+    expect(await (await again.connect()).call('SET', 'other', '1')).toBe('OK');
+  });
+});

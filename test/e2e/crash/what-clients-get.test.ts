@@ -1,0 +1,186 @@
+/**
+ * What a client gets while the disk refuses, under every policy: an answer to every read, a prompt and true one to the write that meets the
+ * refusal, and MISCONF to those after it. Nobody waits without end. ARCHITECTURE.md has the same table.
+ */
+import { rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterEach, expect, test } from 'vitest';
+import { type Plant, planted } from '../../support/planted-server.ts';
+import { decodeReply, ReplyError } from '../../support/reply-reader.ts';
+import { ConnectionLost, frame, type RespClient } from '../../support/resp-client.ts';
+import { ServerGroup, type ServerProcess } from '../../support/server-process.ts';
+import { waitUntil, within } from '../../support/wait-until.ts';
+import { describeSkein } from './data-files.ts';
+import { CHANGING, FailingCalls, SYNCS } from './failing-calls.ts';
+import { noteChecked, noteFaults } from './fault-tally.ts';
+
+const servers = new ServerGroup();
+let failing: FailingCalls | null = null;
+afterEach(async () => {
+  await servers.removeAll();
+  failing?.remove();
+});
+
+const PROMPT_MS = 5000;
+const RULES = ['', 'lock:* always'];
+
+/** What the first write gets, and whether writes go on when the disk is sound again. */
+type Row = [disk: string, appendfsync: string, rule: string, first: string, later: 'goes on' | 'until a restart'];
+const FULL: Row[] = [
+  ['EIO', 'always', RULES[0], 'UNSAVED', 'goes on'],
+  ...['always', 'everysec', 'no'].flatMap((appendfsync) =>
+    RULES.map((rule): Row => ['ENOSPC', appendfsync, rule, 'UNSAVED', 'goes on']),
+  ),
+];
+/** With a rule or a policy that promises more than a second, the files cannot be written anew. */
+const FAILED_SYNC: Row[] = [
+  ['sync', 'everysec', RULES[0], 'OK', 'goes on'],
+  ['sync', 'no', RULES[0], 'OK', 'goes on'],
+  ['sync', 'no', RULES[1], 'end of the connection', 'until a restart'],
+];
+const FAILED_SYNC_ALWAYS: Row[] = [['sync', 'always', RULES[0], 'end of the connection', 'until a restart']];
+
+const codeOf = (reply: unknown): unknown => (reply instanceof ReplyError ? reply.message.split(' ')[0] : reply);
+
+/** The reply, an error's code, or that there will be none. */
+async function answer(client: RespClient, ...command: string[]): Promise<unknown> {
+  const reply = client.call(...command).then(codeOf, (error) => {
+    if (error instanceof ConnectionLost) return 'end of the connection';
+    throw error;
+  });
+  return within(command.join(' '), reply, PROMPT_MS);
+}
+
+/** Keys of both shards, those of the rule among them. */
+async function expectReads(server: ServerProcess): Promise<void> {
+  const client = await server.connect();
+  const absent = ['lock:1', 'lock:2', 'lock:3', 'x', 'y'];
+  for (const key of absent) {
+    expect(await answer(client, 'GET', `${key}:absent`)).toBe(null);
+    expect(await answer(client, 'LLEN', `${key}:absent`)).toBe(0);
+  }
+  expect(await answer(client, 'DBSIZE')).toBeGreaterThan(0);
+  expect(await answer(client, 'GET', 'lock:written')).toBe('new');
+  client.close();
+}
+
+/** Has one write meet the disk that refuses, compares with the row, and has the disk sound again. */
+async function meet(server: ServerProcess, [disk, appendfsync, rule, first, later]: Row): Promise<void> {
+  const what = `${disk}, appendfsync ${appendfsync}, ${rule}`;
+  const [writer, other] = await Promise.all([server.connect(), server.connect()]);
+  await other.must('CONFIG', 'SET', 'appendfsync', appendfsync, 'durability-rule', rule);
+  await other.must('SET', 'lock:written', 'old');
+  // or a sync of what came before meets the disk first
+  await other.must('WAITAOF', 1, 0, 0);
+  failing!.begin(1, disk === 'sync' ? SYNCS : CHANGING, disk === 'EIO' ? 'EIO' : 'ENOSPC');
+  noteFaults('disks that refuse, with a table of what clients get');
+  expect(await answer(writer, 'SET', 'lock:written', 'new'), what).toBe(first);
+  await expectReads(server);
+  // a policy without syncs meets the failure when somebody asks for one
+  if (appendfsync === 'no' && disk === 'sync' && rule === '') void other.call('WAITAOF', '1', '0', '100');
+  const refusal = async () => (await answer(other, 'SET', 'other', '1')) === 'MISCONF';
+  await waitUntil(`${what}: later writes are refused`, refusal);
+  await expectReads(server);
+  failing!.end();
+  if (later === 'goes on') {
+    await waitUntil(`${what}: writes go on`, async () => (await answer(other, 'SET', 'other', '2')) === 'OK');
+    expect(await answer(other, 'GET', 'lock:written')).toBe('new');
+  } else {
+    expect(await answer(other, 'SET', 'other', '2'), what).toBe('MISCONF');
+    await expectReads(server);
+  }
+  for (const client of [writer, other]) client.close();
+}
+
+/**
+ * A pipeline of all kinds of commands meets a full disk: what was read, and what was taken out for nobody else to find, is answered. A client
+ * that waited gets its element, and one that keeps copies hears that they are old.
+ */
+async function pipelineMeetsFullDisk(server: ServerProcess): Promise<void> {
+  const [writer, waiter, cache] = await Promise.all([server.connect(), server.connect(), server.connect(3)]);
+  await writer.must('CONFIG', 'SET', 'appendfsync', 'always', 'durability-rule', '');
+  await writer.must('RPUSH', '{p}taken', 'a', 'b', 'c');
+  const script = "redis.call('SET', KEYS[1], 'by a script') return {1, 2}";
+  await writer.must('SET', '{p}read', 'text');
+  writeFileSync(join(server.folder, NO_COMMITS), '');
+  await cache.must('CLIENT', 'TRACKING', 'ON');
+  await cache.must('GET', '{p}read');
+  const waits = answer(waiter, 'BLPOP', '{p}waited', '0');
+  await waitUntil('a client waits', async () => /blocked_clients:1/.test(String(await writer.call('INFO', 'clients'))));
+  failing!.begin(1, CHANGING);
+  const commands = [
+    ['GET', '{p}read'],
+    ['SET', '{p}read', 'new'],
+    ['GET', '{p}read'],
+    ['LPOP', '{p}taken'],
+    ['RPUSH', '{p}waited', 'element'],
+    ['MULTI'],
+    ['LRANGE', '{p}taken', '0', '0'],
+    ['LTRIM', '{p}taken', '1', '-1'],
+    ['LPOP', '{p}taken'],
+    ['EXEC'],
+    ['EVAL', script, '1', '{p}read'],
+    ['CLIENT', 'REPLY', 'SKIP'],
+    ['SET', '{p}read', 'last'],
+    ['GET', '{p}read'],
+  ];
+  writer.send(Buffer.concat(commands.map(frame)));
+  // the last SET and what comes before it are not answered
+  const replies = Array.from({ length: commands.length - 2 }, () => writer.nextReply());
+  const got = (await within('the pipeline', Promise.all(replies), PROMPT_MS)).map(decodeReply);
+  const expected = ['text', 'UNSAVED', 'new', 'a', 'UNSAVED', 'OK', 'QUEUED', 'QUEUED', 'QUEUED'];
+  expect(got.slice(0, 9).map(codeOf)).toEqual(expected);
+  expect((got[9] as unknown[]).map(codeOf)).toEqual([['b'], 'UNSAVED', 'c']);
+  expect(got.slice(10).map(codeOf)).toEqual(['UNSAVED', 'last']);
+  expect(await waits).toEqual(['{p}waited', 'element']);
+  await waitUntil('the invalidation', () => cache.pushes.length > 0);
+  expect(String(await writer.call('INFO', 'errorstats'))).toMatch(/errorstat_UNSAVED:count=\d/);
+  rmSync(join(server.folder, NO_COMMITS));
+  failing!.end();
+  await waitUntil('writes go on', async () => (await answer(cache, 'SET', 'other', '1')) === 'OK');
+  for (const client of [writer, waiter, cache]) client.close();
+}
+
+/** On a busy machine a pipeline may take several turns, and from the second one on the disk is known to refuse. */
+const ONE_TURN: Plant = {
+  file: 'src/server/net/connection.ts',
+  text: 'const BATCH_MS = 4;',
+  replacement: 'const BATCH_MS = 10_000;',
+};
+
+/** While this file exists, the journal thread starts no group commit: it would meet the disk in the middle of the pipeline. */
+const NO_COMMITS = 'no-commits';
+const PAUSED_COMMITS: Plant = {
+  file: 'src/storage/journal/committer.ts',
+  text: 'if (wanted || due)',
+  replacement: `if ((wanted || due) && !process.getBuiltinModule('fs').existsSync('${NO_COMMITS}'))`,
+};
+
+describeSkein('what clients get while the disk refuses', () => {
+  test.each([
+    [1, 'auto'],
+    [2, 'auto'],
+    [2, 'ring'],
+  ])('workers %d, cross-shard %s', async (workers, crossShard) => {
+    failing = new FailingCalls();
+    let server = await servers.start({
+      ...planted([...failing.plants, ONE_TURN, PAUSED_COMMITS], failing.env),
+      options: { appendonly: 'yes' },
+      skeinOptions: { workers, shards: 2, 'cross-shard': crossShard },
+    });
+    const again = async () => {
+      failing!.end();
+      await server.kill();
+      server = servers.add(await server.restart());
+      noteChecked(1);
+    };
+    if (workers === 1) await pipelineMeetsFullDisk(server);
+    for (const row of FULL) await meet(server, row);
+    // what was not saved at first is there when the disk has taken it
+    await again();
+    expect(await (await server.connect()).call('GET', 'lock:written')).toBe('new');
+    for (const row of FAILED_SYNC) await meet(server, row);
+    await again();
+    for (const row of FAILED_SYNC_ALWAYS) await meet(server, row);
+  });
+});

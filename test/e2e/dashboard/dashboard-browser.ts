@@ -1,0 +1,64 @@
+/** The dashboard in a real Chromium. */
+import type { Browser, BrowserContextOptions, Page } from 'playwright-core';
+import { expect } from 'vitest';
+import { SKEIN } from '../../support/server-command.ts';
+import { freePort, ServerGroup, type ServerProcess, type StartOptions } from '../../support/server-process.ts';
+import { launchChromium } from './chromium.ts';
+
+export interface OpenPage {
+  readonly page: Page;
+  /** Errors of scripts, and what the security policy has refused. */
+  readonly errors: readonly string[];
+  /** Addresses of other servers that the page wanted to have something from. */
+  readonly foreign: readonly string[];
+}
+
+export class DashboardTests {
+  private readonly servers = new ServerGroup();
+  private browser: Browser | null = null;
+  readonly pages: OpenPage[] = [];
+
+  async startServer(start: Partial<StartOptions> = {}): Promise<{ server: ServerProcess; address: string }> {
+    const port = await freePort();
+    const skeinOptions = { workers: 2, shards: 2, 'http-port': port, ...start.skeinOptions };
+    const server = await this.servers.start({ command: SKEIN, ...start, skeinOptions });
+    return { server, address: `http://127.0.0.1:${port}/dashboard/` };
+  }
+
+  async open(address: string, options: BrowserContextOptions = {}): Promise<Page> {
+    this.browser ??= await launchChromium();
+    const page = await this.browser.newPage({ viewport: { width: 1280, height: 800 }, ...options });
+    const errors: string[] = [];
+    const foreign: string[] = [];
+    page.on('pageerror', (error) => errors.push(error.message));
+    page.on('console', (message) => {
+      // refused logins and lost connections are shown by the page
+      if (message.type() === 'error' && !message.text().startsWith('Failed to load resource'))
+        errors.push(message.text());
+    });
+    page.on('request', (request) => {
+      if (!request.url().startsWith(new URL(address).origin)) foreign.push(request.url());
+    });
+    page.on('dialog', (dialog) => {
+      errors.push(`a script has opened a dialog: ${dialog.message()}`);
+      void dialog.dismiss();
+    });
+    this.pages.push({ page, errors, foreign });
+    await page.goto(address);
+    return page;
+  }
+
+  /** After each test: no page has had an error, or has asked another server. */
+  async closePages(): Promise<void> {
+    for (const { page, errors, foreign } of this.pages.splice(0)) {
+      await page.close();
+      expect(errors).toEqual([]);
+      expect(foreign).toEqual([]);
+    }
+  }
+
+  async end(): Promise<void> {
+    await this.browser?.close();
+    await this.servers.removeAll();
+  }
+}

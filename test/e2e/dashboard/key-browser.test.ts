@@ -1,0 +1,154 @@
+/** The key browser: every data type, changes, hostile names and values. */
+import type { Page } from 'playwright-core';
+import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from 'vitest';
+import { describeWith } from '../../support/describe-with.ts';
+import type { Argument, RespClient } from '../../support/resp-client.ts';
+import { waitUntil } from '../../support/wait-until.ts';
+import { CHROMIUM } from './chromium.ts';
+import { DashboardTests } from './dashboard-browser.ts';
+
+describeWith([CHROMIUM], 'the key browser', () => {
+  const tests = new DashboardTests();
+  let address: string;
+  let client: RespClient;
+
+  beforeAll(async () => {
+    const started = await tests.startServer();
+    address = `${started.address}#/keys`;
+    client = await started.server.connect();
+  });
+  beforeEach(async () => {
+    await client.must('FLUSHALL');
+  });
+  afterEach(() => tests.closePages());
+  afterAll(() => tests.end());
+
+  const openKey = (key: string) => tests.open(`${address}?key=${encodeURIComponent(key)}`);
+  const details = (page: Page) => page.getByRole('region').last();
+  /** Fills the fields of the dialog, and presses its button. */
+  const answer = async (page: Page, button: string, ...values: string[]) => {
+    const dialog = page.getByRole('dialog');
+    for (const [i, value] of values.entries()) await dialog.getByRole('textbox').nth(i).fill(value);
+    await dialog.getByRole('button', { name: button, exact: true }).click();
+    await dialog.waitFor({ state: 'detached' });
+  };
+
+  test('shows the values of every data type', async () => {
+    const shown: readonly [type: string, create: Argument[], texts: string[]][] = [
+      ['string', ['SET', 'a-string', '{"a":[1,2]}'], ['"a": [']],
+      ['list', ['RPUSH', 'a-list', 'first', 'second'], ['2 elements', 'first', 'second']],
+      ['hash', ['HSET', 'a-hash', 'colour', 'green'], ['1 field', 'colour', 'green']],
+      ['set', ['SADD', 'a-set', 'one', 'two'], ['2 members', 'one', 'two']],
+      ['zset', ['ZADD', 'a-zset', '1.5', 'one'], ['1 member', 'one', '1.5']],
+      ['stream', ['XADD', 'a-stream', '1-1', 'colour', 'green'], ['1 entry', '1-1', 'colour: green']],
+    ];
+    for (const [, create] of shown) await client.must(...create);
+    const page = await tests.open(address);
+    for (const [type, [, name], texts] of shown) {
+      await page.getByRole('link', { name: String(name) }).click();
+      await page.getByRole('heading', { name: String(name) }).waitFor();
+      for (const text of [type, ...texts]) await details(page).getByText(text).first().waitFor();
+    }
+  });
+
+  test('changes values, elements and expiry, and deletes keys', async () => {
+    await client.must('SET', 'k', 'old');
+    await client.must('HSET', 'h', 'field', 'old');
+    const page = await openKey('k');
+    await page.getByRole('button', { name: 'Edit' }).click();
+    await answer(page, 'Save', 'new\nlines');
+    expect(String(await client.must('GET', 'k'))).toBe('new\nlines');
+    await page.getByRole('button', { name: 'Change expiry' }).click();
+    await answer(page, 'Change', '100');
+    expect(Number(await client.must('TTL', 'k'))).toBeGreaterThan(90);
+    await page.getByRole('button', { name: 'Delete' }).click();
+    await answer(page, 'Delete');
+    expect(Number(await client.must('EXISTS', 'k'))).toBe(0);
+
+    await page.getByRole('link', { name: 'h', exact: true }).click();
+    await page.getByRole('button', { name: 'Edit' }).click();
+    await answer(page, 'Save', 'new');
+    await page.getByRole('button', { name: 'Add' }).click();
+    await answer(page, 'Add', 'second', 'ä');
+    expect(String(await client.must('HGET', 'h', 'field'))).toBe('new');
+    expect(Buffer.from(String(await client.must('HGET', 'h', 'second')), 'latin1').toString()).toBe('ä');
+  });
+
+  test('does not overwrite what somebody else has changed', async () => {
+    await client.must('RPUSH', 'queue', 'first', 'second');
+    const page = await openKey('queue');
+    await page.getByRole('button', { name: 'Edit' }).first().click();
+    await client.must('LPOP', 'queue');
+    const dialog = page.getByRole('dialog');
+    await dialog.getByRole('textbox').fill('changed');
+    await dialog.getByRole('button', { name: 'Save' }).click();
+    await dialog.getByText('Somebody else has changed this value').waitFor();
+    expect(String(await client.must('LINDEX', 'queue', 0))).toBe('second');
+  });
+
+  test('shows hostile names and values as text', async () => {
+    const script = '<img src=x onerror=alert(1)><script>alert(2)</script>';
+    const bytes = Buffer.from([0, 255, 10, 97]);
+    const reversed = 'user\u202egnp.exe';
+    await client.must('SET', script, script);
+    await client.must('HSET', bytes, script, bytes);
+    await client.must('SET', Buffer.from(reversed), 'x');
+    await client.must('SET', '', 'nameless');
+    await client.must('SET', '__proto__', 'a prototype');
+    const page = await tests.open(address);
+    await page.getByRole('link', { name: script }).click();
+    await details(page).locator('pre').getByText(script).waitFor();
+    await page.getByRole('link', { name: '\\x00\\xff\\na' }).click();
+    await details(page).getByText(script).waitFor();
+    await details(page).getByRole('cell', { name: '\\x00\\xff' }).waitFor();
+    await page.getByRole('link', { name: 'user\\xe2\\x80\\xaegnp.exe' }).waitFor();
+    await page.getByRole('link', { name: '__proto__' }).click();
+    await details(page).getByText('a prototype').waitFor();
+    await page.getByRole('link', { name: 'empty name' }).click();
+    await details(page).getByText('nameless').waitFor();
+    expect(await page.locator('img[src=x]').count()).toBe(0);
+  });
+
+  test('deletes a key whose name is no text', async () => {
+    const name = Buffer.from([0, 255, 10, 97]);
+    await client.must('SET', name, 'x');
+    const page = await tests.open(address);
+    await page.getByRole('link', { name: '\\x00' }).click();
+    await page.getByRole('button', { name: 'Delete' }).click();
+    await answer(page, 'Delete');
+    await waitUntil('it is gone', async () => Number(await client.must('EXISTS', name)) === 0);
+  });
+
+  test('finds keys in another database, by a part of their name and by type', async () => {
+    await client.must('SELECT', 5);
+    for (let i = 0; i < 250; i++) await client.must('SET', `session:${i}`, 'x');
+    await client.must('SADD', 'my-session-set', 'x');
+    await client.must('SELECT', 0);
+    const page = await tests.open(`${address}?db=5`);
+    const rows = page.getByRole('region', { name: 'Keys' }).getByRole('listitem');
+    await waitUntil('the first page', async () => (await rows.count()) === 100);
+    const next = page.getByRole('button', { name: 'Next' });
+    await next.click();
+    await page.getByText('Page 2').waitFor();
+    await next.click();
+    await waitUntil('the last page', async () => (await rows.count()) === 51);
+    expect(await next.isDisabled()).toBe(true);
+    await page.getByRole('combobox', { name: 'Type' }).selectOption('set');
+    await waitUntil('the only set', async () => (await rows.count()) === 1);
+    await page.getByRole('combobox', { name: 'Type' }).selectOption('');
+    await page.getByRole('searchbox').fill('session:24');
+    await waitUntil('eleven keys', async () => (await rows.count()) === 11);
+  });
+
+  test('turns the pages of a long list', async () => {
+    await client.must('RPUSH', 'long', ...Array.from({ length: 250 }, (_, i) => `element ${i}`));
+    const page = await openKey('long');
+    const text = details(page);
+    await text.getByText('250 elements').waitFor();
+    for (const first of ['element 100', 'element 200']) {
+      await text.getByRole('button', { name: 'Next' }).click();
+      await text.getByText(first).waitFor();
+    }
+    expect(await text.getByRole('button', { name: 'Next' }).isDisabled()).toBe(true);
+  });
+});

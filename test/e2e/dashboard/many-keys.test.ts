@@ -1,0 +1,62 @@
+/** A million keys: the browser stays usable, and the server goes on serving others. */
+import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
+import { describeWith } from '../../support/describe-with.ts';
+import type { RespClient } from '../../support/resp-client.ts';
+import { waitUntil } from '../../support/wait-until.ts';
+import { CHROMIUM } from './chromium.ts';
+import { DashboardTests } from './dashboard-browser.ts';
+
+const KEYS = 1_000_000;
+
+describeWith([CHROMIUM], 'a million keys in the dashboard', () => {
+  const tests = new DashboardTests();
+  let address: string;
+  let client: RespClient;
+
+  beforeAll(async () => {
+    const started = await tests.startServer({ options: { 'enable-debug-command': 'yes' } });
+    address = started.address;
+    client = await started.server.connect();
+    await client.must('DEBUG', 'POPULATE', KEYS, 'key', 10);
+    await client.must('SET', 'the-needle', 'found');
+  });
+  afterEach(() => tests.closePages());
+  afterAll(() => tests.end());
+
+  const callsOf = async (command: string) => {
+    const text = String(await client.must('INFO', 'commandstats'));
+    return Number(new RegExp(`cmdstat_${command}:calls=(\\d+)`).exec(text)?.[1] ?? 0);
+  };
+
+  test('are shown and searched in small steps', async () => {
+    const page = await tests.open(`${address}#/keys`);
+    const rows = page.getByRole('region', { name: 'Keys' }).getByRole('listitem');
+    await waitUntil('the first page', async () => (await rows.count()) === 100);
+    expect(await callsOf('scan')).toBeLessThan(5);
+
+    await page.getByRole('searchbox').fill('*needle');
+    await waitUntil('the only one', async () => (await rows.count()) === 1, 30_000);
+    // the whole keyspace has to be searched to know that there is no other
+    await page.getByText('Page 1').waitFor();
+    expect(await callsOf('scan')).toBeGreaterThan(KEYS / 10_000);
+    expect(await callsOf('keys')).toBe(0);
+  });
+
+  test('are searched for the biggest while other clients are served and the page can be used', async () => {
+    const page = await tests.open(`${address}#/hot-spots`);
+    await page.getByRole('button', { name: 'Search' }).click();
+    const bigKeys = page.getByRole('region', { name: 'Biggest keys' });
+    await bigKeys.getByRole('row').nth(20).waitFor();
+    const seen = new Set<number>();
+    await waitUntil(
+      'answers in the middle of the search',
+      async () => seen.add(await callsOf('memory\\|usage')).size > 3,
+    );
+    expect(Math.max(...seen)).toBeLessThan(KEYS);
+    await page.getByRole('link', { name: 'Keys' }).click();
+    await page.getByRole('region', { name: 'Keys' }).getByRole('listitem').nth(99).waitFor();
+    await page.getByRole('link', { name: 'Hot spots' }).click();
+    await bigKeys.getByRole('button', { name: 'Stop' }).click();
+    await bigKeys.getByRole('button', { name: 'Search again' }).waitFor();
+  });
+});

@@ -1,0 +1,49 @@
+/**
+ * Generated programs of Lua do the same on stock and on the server under test: what they log line by line, their replies and error texts, and what
+ * they leave in the data set.
+ *
+ *   PROPERTY_SEED=random LUA_PROGRAMS=100000 npx vitest run test/e2e/differential/lua-programs.test.ts
+ */
+import fc from 'fast-check';
+import { afterAll, describe, expect, test } from 'vitest';
+import { referenceServer, serverUnderTest } from '../../support/server-command.ts';
+import { ServerGroup } from '../../support/server-process.ts';
+import { type Difference, LuaComparison } from './lua-program-run.ts';
+import { LuaProgram } from './lua-programs.ts';
+
+const PROGRAMS = Number(process.env['LUA_PROGRAMS'] ?? 3000);
+const MOST_DIFFERENCES = 5;
+
+function report(seed: number, { program, stock, tested }: Difference): string {
+  const again = `PROPERTY_SEED=${seed} LUA_PROGRAMS=1 npx vitest run test/e2e/differential/lua-programs.test.ts`;
+  return `${again}\n${program}\nstock:  ${JSON.stringify(stock[0])}\ntested: ${JSON.stringify(tested[0])}\n`;
+}
+
+/** Its scripts write numbers as the server under test does; 7.0 has more digits. */
+const stockOf72 = referenceServer('redis-7.2');
+
+describe.skipIf(stockOf72 === null)('generated Lua programs', () => {
+  const servers = new ServerGroup();
+  afterAll(() => servers.removeAll());
+
+  test(
+    `${PROGRAMS} of them do the same as on stock`,
+    async () => {
+      const stock = await servers.start({ command: stockOf72! });
+      const tested = await servers.start({ command: serverUnderTest() });
+      const comparison = new LuaComparison({
+        2: [await stock.connect(2), await tested.connect(2)],
+        3: [await stock.connect(3), await tested.connect(3)],
+      });
+      const first = fc.readConfigureGlobal()?.seed ?? Math.floor(Math.random() * 2 ** 31);
+      const differences: string[] = [];
+      for (let seed = first; seed < first + PROGRAMS && differences.length < MOST_DIFFERENCES; seed++) {
+        const difference = await comparison.difference(new LuaProgram(seed));
+        if (difference !== null) differences.push(report(seed, difference));
+      }
+      expect(differences.join('\n')).toBe('');
+      if (PROGRAMS >= 100) expect(comparison.linesCompared).toBeGreaterThan(PROGRAMS * 10);
+    },
+    240_000 + PROGRAMS * 200,
+  );
+});

@@ -1,0 +1,61 @@
+/**
+ * The parser accepts the sources that stock Redis accepts, and refuses the others with the same words.
+ *
+ *   LUA_SOURCES=100000 PROPERTY_SEED=random npx vitest run test/e2e/differential/lua-syntax.test.ts
+ */
+import fc from 'fast-check';
+import { afterAll, expect, test } from 'vitest';
+import { parse } from '../../../src/lua/compiler/parser.ts';
+import { describeWith } from '../../support/describe-with.ts';
+import { STOCK } from '../../support/server-command.ts';
+import { ServerGroup } from '../../support/server-process.ts';
+import { luaSource } from './lua-sources.ts';
+
+const SOURCES = Number(process.env['LUA_SOURCES'] ?? 4_000);
+/** What one write to stock carries. */
+const PORTION = 500;
+const SEED = fc.readConfigureGlobal()?.seed ?? Date.now() % 1_000_000;
+
+const servers = new ServerGroup();
+afterAll(() => servers.removeAll());
+
+function verdict(source: string): string {
+  try {
+    parse(source, 'user_script');
+    return 'accepted';
+  } catch (error) {
+    // a reply has no line breaks
+    return (error as Error).message.replace(/[\r\n]/g, ' ').trimEnd();
+  }
+}
+
+function verdictOfStock(reply: Buffer): string {
+  const text = reply.toString('latin1');
+  return text.startsWith('$40')
+    ? 'accepted'
+    : text.replace('-ERR Error compiling script (new function): ', '').trimEnd();
+}
+
+describeWith([STOCK.program], 'syntax of Lua', () => {
+  test('sources are accepted or refused as stock does', { timeout: 240_000 + SOURCES * 10 }, async () => {
+    const stock = await (await servers.start({ command: STOCK })).connect();
+    const different: { source: string; mine: string; theirs: string }[] = [];
+    const verdicts = new Set<string>();
+    for (let done = 0; done < SOURCES; done += PORTION) {
+      const sources = fc.sample(luaSource, { numRuns: PORTION, seed: SEED + done });
+      const replies = await stock.pipelineRaw(
+        sources.map((source) => ['SCRIPT', 'LOAD', Buffer.from(source, 'latin1')]),
+      );
+      await stock.pipelineRaw([['SCRIPT', 'FLUSH']]);
+      for (const [index, source] of sources.entries()) {
+        const theirs = verdictOfStock(replies[index]!);
+        const mine = verdict(source);
+        verdicts.add(theirs.replace(/^user_script:\d+: | near .*/g, ''));
+        if (mine !== theirs) different.push({ source, mine, theirs });
+      }
+    }
+    different.sort((a, b) => a.source.length - b.source.length);
+    expect(different.slice(0, 3), `PROPERTY_SEED=${SEED}`).toEqual([]);
+    expect(verdicts.size).toBeGreaterThan(30);
+  });
+});

@@ -1,0 +1,36 @@
+/** Gives tests records that cannot be applied, and runs `skein check` on their files. */
+import { execFile } from 'node:child_process';
+import { type Plant, planted } from '../../support/planted-server.ts';
+import type { StartOptions } from '../../support/server-process.ts';
+
+const EXECUTOR = 'src/engine/dispatch/executor.ts';
+const STAGE = 'ctx.stageEffects(command);';
+
+/** LPUSH runs but is not recorded. So the record of an LSET on its list fails with "no such key". */
+export const LPUSH_NOT_RECORDED: Plant = {
+  file: EXECUTOR,
+  text: STAGE,
+  replacement: `if (command.fullName === 'lpush') ctx.dirty = 0; ${STAGE}`,
+};
+
+/** The record of an SADD throws after it has changed the data. */
+export const SADD_FAILS_HALFWAY: Plant = {
+  file: EXECUTOR,
+  text: STAGE,
+  replacement: `if (ctx.replaysRecords && command.fullName === 'sadd') throw new Error('planted'); ${STAGE}`,
+};
+
+/** Runs `skein check` with `input` as the answers to its questions. */
+export function skeinCheck(
+  args: readonly string[],
+  input = '',
+  { command, nodeOptions = [], env }: StartOptions = planted([]),
+): Promise<{ status: number | null; text: string }> {
+  return new Promise((resolve) => {
+    const words = [...nodeOptions, ...command.args, 'check', ...args];
+    const child = execFile(command.program, words, { env: { ...process.env, ...env } }, (_, stdout, stderr) =>
+      resolve({ status: child.exitCode, text: stdout + stderr }),
+    );
+    child.stdin!.end(input);
+  });
+}

@@ -1,0 +1,184 @@
+/**
+ * Do the checkers see what they are there for? Each of these faults, planted into the server, must turn them red within a
+ * bounded number of rounds; the same windows of time without the fault must stay green.
+ * FAULT_ROUNDS=200 gives a fault more chances, and the controls more rounds.
+ */
+import { afterEach, expect, test } from 'vitest';
+import { busy, type Plant, planted } from '../../support/planted-server.ts';
+import { ServerGroup, type ServerProcess } from '../../support/server-process.ts';
+import { counterCommand, groupCommand, type Race, race, singleKeyCommand } from '../checkers/concurrent-clients.ts';
+import { expectLinearizable } from '../checkers/history.ts';
+import type { StringOperation } from '../checkers/string-model.ts';
+import { firstViolation } from './first-violation.ts';
+
+const ROUNDS = Number(process.env['FAULT_ROUNDS'] ?? 150);
+const CONTROL_ROUNDS = Number(process.env['FAULT_ROUNDS'] ?? 6);
+const ROUND_MS = 10_000;
+const MAX_STEPS = 3_000_000;
+
+const EXECUTOR = 'src/engine/dispatch/executor.ts';
+const RUNS = 'src/engine/dispatch/pipeline-batch.ts';
+const DISPATCHER = 'src/engine/dispatch/dispatcher.ts';
+const FORWARDS = 'src/engine/dispatch/forwarded-commands.ts';
+/** Where a unit releases its latches, and where its handler is about to begin. */
+const RELEASE = '    this.latching.release();\n    if (this.large.active)';
+const BEGIN = 'const start = reply.pos;\n    this.runCommand(command, args, reply);';
+
+/** A look-up lasts longer: what was found is used later. */
+const SLOW_LOOKUP: Plant = {
+  file: 'src/engine/api/command-context.ts',
+  text: 'const h = ks.find(db, this.hashes[arg], args.buf, args.starts[arg], args.ends[arg]);',
+  replacement: `const h = ks.find(db, this.hashes[arg], args.buf, args.starts[arg], args.ends[arg]); ${busy(15)}`,
+};
+const NO_RELEASE_AT_END: Plant[] = [
+  { file: EXECUTOR, text: RELEASE, replacement: '    if (this.large.active)' },
+  { file: RUNS, text: '    latch.release();', replacement: '' },
+];
+const LATCH_NOT_TAKEN: Plant[] = [
+  SLOW_LOOKUP,
+  { file: EXECUTOR, text: 'return isFree || latching.acquire() ?', replacement: 'return true ?' },
+  { file: EXECUTOR, text: 'latching.latches[ctx.held[0]].tryAcquire()', replacement: 'false' },
+  { file: RUNS, text: 'if (!executor.latching.latches[shard].tryAcquire()) return false;', replacement: '' },
+  ...NO_RELEASE_AT_END,
+];
+const RELEASED_TOO_EARLY: Plant[] = [
+  SLOW_LOOKUP,
+  ...NO_RELEASE_AT_END,
+  { file: EXECUTOR, text: BEGIN, replacement: `this.latching.release(); ${BEGIN}` },
+  {
+    file: RUNS,
+    text: 'const latch = executor.latching.latches[shard];',
+    replacement: 'const latch = executor.latching.latches[shard]; latch.release();',
+  },
+];
+/** A run gives the latch back behind its first command and goes on. */
+const RUN_WITHOUT_LATCH: Plant[] = [
+  SLOW_LOOKUP,
+  {
+    file: RUNS,
+    text: 'commandStats.called(command.id, 0, false);',
+    replacement: 'if (i === from + 1) latch.release();',
+  },
+  { file: RUNS, text: '!latch.isSought() &&', replacement: '' },
+  { file: RUNS, text: '    latch.release();', replacement: 'if (i === from) latch.release();' },
+];
+/** The owner takes its time for what came through the ring; in order. */
+const SLOW_OWNER: Plant = {
+  file: DISPATCHER,
+  text: 'else this.waiting.addForwarded(decodeForward(buf, start, end), this.transport.sender);',
+  replacement: `else {
+      const message = decodeForward(buf, start, end);
+      const { sender } = this.transport;
+      setTimeout(() => { this.waiting.addForwarded(message, sender); this.waiting.retry(); this.publish(); }, 2);
+    }`,
+};
+const ANSWERED_TOO_EARLY: Plant[] = [
+  SLOW_OWNER,
+  {
+    file: FORWARDS,
+    text: 'this.sessions[request] = session;',
+    replacement:
+      "const early = args.count === 3 && args.equalsIgnoreCase(0, 'set'); this.sessions[request] = early ? null : session;",
+  },
+  {
+    file: FORWARDS,
+    text: 'return true;',
+    replacement: 'if (early) { session.parked = false; this.parts.reply.ok(); } return true;',
+  },
+  {
+    file: DISPATCHER,
+    text: 'args, owner))\n      this.waiting.add(session, command, args);',
+    replacement: 'args, owner)) this.waiting.add(session, command, args); if (!session.parked) return ANSWERED;',
+  },
+];
+
+const servers = new ServerGroup();
+afterEach(() => servers.removeAll());
+
+function start(plants: readonly Plant[], crossShard: 'auto' | 'ring'): Promise<ServerProcess> {
+  return servers.start({ ...planted(plants), skeinOptions: { workers: 2, shards: 2, 'cross-shard': crossShard } });
+}
+
+/** Clients that race, and the checker that looks at what they saw. */
+interface Hunt {
+  readonly crossShard: 'auto' | 'ring';
+  readonly plan: (round: number) => Omit<Race, 'seed'>;
+  readonly check: (operations: readonly StringOperation[]) => void;
+}
+
+const perKey = (operations: readonly StringOperation[]) => expectLinearizable(operations, undefined, MAX_STEPS);
+const perGroup = (operations: readonly StringOperation[]) => expectLinearizable(operations, () => 'group', MAX_STEPS);
+const names = (what: string, round: number, count: number) =>
+  Array.from({ length: count }, (_, n) => `${what}:${round}:${n}`);
+
+function plainSets(keys: readonly string[]): Race['command'] {
+  let tokens = 0;
+  return (roll) => {
+    const key = keys[roll(keys.length)];
+    return roll(2) === 0 ? ['GET', key] : ['SET', key, `t${tokens++}`];
+  };
+}
+
+const COUNTERS: Hunt = {
+  crossShard: 'auto',
+  plan: (round) => ({ clients: 4, pipelines: 6, depth: 100, command: counterCommand(names('counter', round, 1)) }),
+  check: perKey,
+};
+const SINGLE_KEYS: Hunt = {
+  crossShard: 'auto',
+  plan: (round) => ({ clients: 5, pipelines: 40, depth: 6, command: singleKeyCommand(names('single', round, 2)) }),
+  check: perKey,
+};
+const GROUPS: Hunt = {
+  crossShard: 'auto',
+  plan: (round) => ({ clients: 5, pipelines: 40, depth: 3, command: groupCommand(names('group', round, 4)) }),
+  check: perGroup,
+};
+const FORWARDED: Hunt = {
+  crossShard: 'ring',
+  plan: (round) => ({ clients: 4, pipelines: 40, depth: 1, command: plainSets(names('plain', round, 4)) }),
+  check: perKey,
+};
+
+function search(
+  { crossShard, plan, check }: Hunt,
+  plants: readonly Plant[],
+  expected: boolean,
+): Promise<string | null> {
+  const hunt = async (server: ServerProcess, round: number): Promise<null> => {
+    check((await race(server, { ...plan(round), seed: Date.now() % 1_000_000 })).operations);
+    return null;
+  };
+  const rounds = expected ? ROUNDS : CONTROL_ROUNDS;
+  return firstViolation({ start: () => start(plants, crossShard), hunt, rounds, roundMs: ROUND_MS, expected });
+}
+
+const FAULTS: [string, string, Plant[], Hunt][] = [
+  ['a latch that is not taken', 'counters', LATCH_NOT_TAKEN, COUNTERS],
+  ['a latch that is not taken', 'single keys', LATCH_NOT_TAKEN, SINGLE_KEYS],
+  ['a latch that is not taken', 'groups of keys', LATCH_NOT_TAKEN, GROUPS],
+  ['a run of commands that loses its latch', 'counters', RUN_WITHOUT_LATCH, COUNTERS],
+  ['a latch that is released before the change ends', 'counters', RELEASED_TOO_EARLY, COUNTERS],
+  ['a latch that is released before the change ends', 'groups of keys', RELEASED_TOO_EARLY, GROUPS],
+  ['a forwarded command that is answered before it ran', 'single keys', ANSWERED_TOO_EARLY, FORWARDED],
+];
+
+test.each(FAULTS)('%s is found: %s', async (_, __, plants, hunt) => {
+  expect(await search(hunt, plants, true)).toMatch(/not linearizable/);
+});
+
+const CONTROLS: [string, Plant, Hunt][] = [
+  ['counters', SLOW_LOOKUP, COUNTERS],
+  ['single keys', SLOW_LOOKUP, SINGLE_KEYS],
+  ['groups of keys', SLOW_LOOKUP, GROUPS],
+  ['forwarded commands', SLOW_OWNER, FORWARDED],
+];
+
+test.each(CONTROLS)('the same delays without the fault: %s', async (_, plant, hunt) => {
+  expect(await search(hunt, [plant], false)).toBe(null);
+});
+
+test('a fault whose place is gone is not planted', () => {
+  const nowhere: Plant = { file: EXECUTOR, text: 'no such text', replacement: '' };
+  expect(() => planted([nowhere])).toThrow(/plant: src\/dispatch\/executor.ts has 0 times/);
+});

@@ -1,0 +1,63 @@
+/**
+ * The fuzzer (test/e2e/fuzz) must find wrong records by itself: it gets no hint at the command or the rule. Each fault needs thousands of
+ * commands, so these tests run only on request:
+ *
+ *   npm run fuzz:plants
+ */
+import { describe, expect, test } from 'vitest';
+import { type Plant, planted } from '../../support/planted-server.ts';
+import { seedOf } from '../../support/property-seed.ts';
+import { fuzz } from '../fuzz/fuzz-run.ts';
+
+const SEED = seedOf('FUZZ_SEED');
+const MAX_RUNS = 40;
+const ROUNDS = 60;
+
+const FAULTS: [string, Plant[], RegExp][] = [
+  [
+    'an expiry time of RESTORE that its record cannot hold',
+    [
+      {
+        file: 'src/commands/generic/dump.ts',
+        text: 'ctx.nowMs + ttl, MAX_EXPIRY_MS)',
+        replacement: 'ctx.nowMs + ttl, Infinity)',
+      },
+      {
+        file: 'src/engine/api/integer-arguments.ts',
+        text: '!ctx.isRecord || args.length(index) !== 19',
+        replacement: 'true',
+      },
+    ],
+    /RESTORE.*not an integer/,
+  ],
+  [
+    'a COPY to another database that is not journalled',
+    [
+      {
+        file: 'src/engine/api/durability-filter.ts',
+        text: 'if (otherDatabase !== undefined) {',
+        replacement: 'if (ctx.rules!.hasDatabases && otherDatabase !== undefined) {',
+      },
+    ],
+    /the data differs.*\bCOPY \S*cache:\S+ \S+ .*DB/s,
+  ],
+];
+
+describe.runIf(process.env['FUZZ_PLANTS'] !== undefined)('the fuzzer finds', () => {
+  test.each(FAULTS)(
+    '%s',
+    async (_, plants, symptom) => {
+      const search = async (): Promise<void> => {
+        for (let seed = SEED; seed < SEED + MAX_RUNS; seed++)
+          await fuzz({ oracle: 'restart', seed, rounds: ROUNDS, program: planted(plants) });
+      };
+      const report = await search().then(
+        () => 'nothing was found',
+        (error: Error) => error.message,
+      );
+      console.log(report);
+      expect(report).toMatch(symptom);
+    },
+    3_600_000,
+  );
+});

@@ -1,0 +1,67 @@
+/** A retiring worker must not end while a connection or a command is on its way. Plants hold both back, so that no luck is needed. */
+import { afterEach, expect, test } from 'vitest';
+import { type Plant, planted } from '../../support/planted-server.ts';
+import { ServerGroup } from '../../support/server-process.ts';
+import { waitUntil } from '../../support/wait-until.ts';
+import { infoNumber, untilRetired } from '../../support/worker-churn.ts';
+
+/** While the setting hz is 11, forwarded commands wait, and workers leave new connections untouched. */
+const HELD_BACK: Plant[] = [
+  {
+    file: 'src/engine/dispatch/waiting-commands.ts',
+    text: 'large.use(item.privates);',
+    replacement: `if (item.session === null && server.settings.number('hz') === 11) return false; large.use(item.privates);`,
+  },
+  {
+    file: 'src/server/worker/worker-thread.ts',
+    text: 'handleMessage(handlers, message, host);',
+    replacement: `message.kind === 'client' && settings.number('hz') === 11
+      ? (control.log('held back'), setTimeout(this.onMessage, 200, message)) : handleMessage(handlers, message, host);`,
+  },
+];
+const FAULTS: Plant[] = [
+  { file: 'src/server/main/worker-pool.ts', text: 'this.connectionsOf(worker) > 0', replacement: 'false' },
+  { file: 'src/server/worker/worker-end.ts', text: 'dispatcher.isIdle &&', replacement: '' },
+];
+const START_FAILS: Plant = {
+  file: 'src/server/worker/worker-thread.ts',
+  text: 'this.start = start;',
+  replacement: `if (new SettingsStore(start.settings).number('hz') === 12) throw new Error('no memory'); this.start = start;`,
+};
+
+const servers = new ServerGroup();
+afterEach(() => servers.removeAll());
+
+/** Retires worker 1 with a connection on its way, worker 2 with a forwarded command, and worker 3, which is asked last. */
+async function retire(plants: Plant[]) {
+  const skeinOptions = { workers: 1, shards: 1, 'cross-shard': 'ring', 'enable-debug-command': 'yes' };
+  const server = await servers.start({ ...planted([...HELD_BACK, ...plants]), skeinOptions });
+  const [admin, writer] = [await server.connect(3), await server.connect(3)];
+  await admin.must('CONFIG', 'SET', 'workers', 4, 'hz', 11);
+  await admin.must('DEBUG', 'MOVE-SHARD', 0, 2);
+  const written = writer.must('SET', 'key', 'value').catch(() => 'lost');
+  const greeted = (await server.connect()).must('PING').catch(() => 'lost');
+  await waitUntil('the connection is on its way', () => server.log().includes('held back'));
+  await waitUntil('SET is forwarded', async () => (await infoNumber(admin, 'forwarded_commands')) === 1);
+  await admin.must('CONFIG', 'SET', 'workers', 1);
+  await waitUntil('worker 3 ends', () => server.log().includes('Worker 3 has ended'));
+  const retiring = await infoNumber(admin, 'workers_retiring');
+  await admin.must('CONFIG', 'SET', 'hz', 10);
+  await untilRetired(admin);
+  return { admin, retiring, written, greeted };
+}
+
+test('the threads wait, and nothing is lost; a thread that cannot start only fails CONFIG SET', async () => {
+  const { admin, retiring, written, greeted } = await retire([START_FAILS]);
+  expect([retiring, await written, await greeted]).toEqual([2, 'OK', 'PONG']);
+  await expect(admin.must('CONFIG', 'SET', 'workers', 2, 'hz', 12)).rejects.toThrow(
+    'a thread did not start: Error: no memory',
+  );
+  await untilRetired(admin);
+  expect([await infoNumber(admin, 'workers'), await admin.must('EXISTS', 'key')]).toEqual([1, 1]);
+});
+
+test('threads that end too early: found', async () => {
+  const { admin, retiring, greeted } = await retire(FAULTS);
+  expect([retiring, await admin.must('EXISTS', 'key'), await greeted]).toEqual([0, 0, 'lost']);
+});

@@ -1,0 +1,38 @@
+/** Does the race about revoked rights see what it is there for? FAULT_ROUNDS=1000 gives more chances. */
+import { afterEach, expect, test } from 'vitest';
+import { busy, type Plant, planted } from '../../support/planted-server.ts';
+import { ServerGroup } from '../../support/server-process.ts';
+import { revocationRace } from '../checkers/revocation-race.ts';
+
+const ROUNDS = Number(process.env['FAULT_ROUNDS'] ?? 900);
+
+/** Commands hold their latches for long, so that others wait for them also where all threads share one core. */
+const LONG_LATCHES: Plant = {
+  file: 'src/engine/dispatch/executor.ts',
+  text: 'return this.ctx.publish();',
+  replacement: `${busy(500)} return this.ctx.publish();`,
+};
+
+const servers = new ServerGroup();
+afterEach(() => servers.removeAll());
+
+test.each([
+  [
+    'other threads do not learn of changes',
+    [
+      { file: 'src/engine/acl/users.ts', text: 'this.parts.announce();', replacement: '' },
+      { file: 'src/server/worker/worker-thread.ts', text: 'this.server.users.sync();', replacement: '' },
+    ],
+  ],
+  [
+    'commands that wait for latches keep the old rights',
+    [
+      LONG_LATCHES,
+      { file: 'src/engine/dispatch/waiting-commands.ts', text: 'this.refuseUser(item) ??', replacement: '' },
+    ],
+  ],
+] as [string, Plant[]][])('%s: found', async (_, plants) => {
+  const server = await servers.start({ ...planted(plants), skeinOptions: { workers: 2, shards: 4 } });
+  for (let round = 0; round < ROUNDS; round++) if ((await revocationRace(server, 4)).after > 0) return;
+  expect.fail(`not found in ${ROUNDS} rounds`);
+});

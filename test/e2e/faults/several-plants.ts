@@ -1,0 +1,34 @@
+/** Faults in what EXEC and scripts have in common. */
+import type { Plant } from '../../support/planted-server.ts';
+
+const SEVERAL = 'src/engine/dispatch/atomic-batch.ts';
+
+/** The last of the latches that are collected before the first command is taken for granted. */
+export const LAST_LATCH_NOT_TAKEN: readonly Plant[] = [
+  {
+    file: SEVERAL,
+    text: 'if (waits ? !executor.latching.acquireWaiting(priority) : !executor.latching.acquire()) return BUSY;',
+    replacement: `if (count > 1) ctx.heldCount--;
+      if (waits ? !executor.latching.acquireWaiting(priority) : !executor.latching.acquire()) return BUSY;
+      ctx.heldCount = count; this.untaken = count > 1 ? latched[count - 1] : -1;`,
+  },
+  {
+    file: SEVERAL,
+    text: 'this.executor.latching.latches[shard].release();',
+    replacement: 'if (shard !== this.untaken) this.executor.latching.latches[shard].release();',
+  },
+];
+
+/** A latch for which a running script reaches is taken for granted where it is busy. */
+export const BUSY_LATCH_NOT_TAKEN: readonly Plant[] = [
+  {
+    file: SEVERAL,
+    text: 'if (!this.executor.latching.latches[shard].tryAcquire()) return this.releaseFrom(before);',
+    replacement: 'if (!this.executor.latching.latches[shard].tryAcquire()) (this.untaken ??= new Set()).add(shard);',
+  },
+  {
+    file: SEVERAL,
+    text: 'this.executor.latching.latches[shard].release();',
+    replacement: 'if (this.untaken?.delete(shard) !== true) this.executor.latching.latches[shard].release();',
+  },
+];

@@ -1,0 +1,100 @@
+/**
+ * Reads and compares all data of a server. DEBUG DIGEST alone is not enough: it leaves out expiry times, consumer groups and the counters of
+ * streams, and it cannot skip keys that are not journalled or that expire meanwhile.
+ */
+import { inspect } from 'node:util';
+import type { Reply } from '../../support/reply-reader.ts';
+import type { RespClient } from '../../support/resp-client.ts';
+
+/** A key, a field of a hash, or the function libraries (database -1). */
+export interface DataItem {
+  readonly db: number;
+  readonly key: string;
+  readonly digest: string;
+  /** Unix ms; Infinity if it does not expire. */
+  readonly expiresAt: number;
+}
+export type DataItems = Map<string, DataItem>;
+
+export interface Difference {
+  readonly key: string;
+  readonly text: string;
+}
+
+/** These fields of XINFO STREAM describe the layout in memory, the activity of clients, or ids that lapse by each server's own clock. */
+const LOCAL_STREAM_FIELDS = /^(radix-tree-.*|seen-time|active-time|entries|[pi]ids-.*)$/;
+const ABSENT = -2;
+
+const show = (value: unknown): string =>
+  inspect(value, { depth: null, breakLength: Infinity, compact: true, maxArrayLength: null, maxStringLength: null });
+const expiryOf = (reply: Reply): number => (Number(reply) < 0 ? Infinity : Number(reply));
+
+function withoutLocalFields(reply: Reply): unknown {
+  if (Array.isArray(reply)) return reply.map(withoutLocalFields);
+  if (!(reply instanceof Map)) return reply;
+  const kept = [...reply].filter(([name]) => !LOCAL_STREAM_FIELDS.test(String(name)));
+  return Object.fromEntries(kept.map(([name, value]) => [name, withoutLocalFields(value)]));
+}
+
+/** `client` must speak RESP3. */
+export async function readData(client: RespClient, databases: number): Promise<DataItems> {
+  const items: DataItems = new Map();
+  for (let db = 0; db < databases; db++) {
+    const [, keys] = await Promise.all([client.must('SELECT', db), client.must('KEYS', '*')]);
+    await Promise.all((keys as string[]).map((key) => readKey(client, db, key, items)));
+  }
+  const libraries = ((await client.must('FUNCTION', 'LIST', 'WITHCODE')) as Reply[]).map(show).sort();
+  items.set('libraries', { db: -1, key: 'FUNCTION', digest: libraries.join(), expiresAt: Infinity });
+  return items;
+}
+
+/** The expiry time is read last, so what has expired between two of the reads is left out. */
+async function readKey(client: RespClient, db: number, key: string, items: DataItems): Promise<void> {
+  const type = String(await client.must('TYPE', key));
+  const value = await readValue(client, type, key);
+  const expiry = await client.must('PEXPIRETIME', key);
+  if (expiry === ABSENT) return;
+  const name = `${show(key)} in database ${db}`;
+  const expiresAt = expiryOf(expiry);
+  if (type !== 'hash') {
+    items.set(name, { db, key, digest: show([type, expiry, value]), expiresAt });
+    return;
+  }
+  for (const [field, text, fieldExpiry] of value as Reply[][]) {
+    const item = { db, key, digest: show([text, expiry, fieldExpiry]) };
+    items.set(`field ${show(field)} of ${name}`, { ...item, expiresAt: Math.min(expiresAt, expiryOf(fieldExpiry)) });
+  }
+}
+
+async function readValue(client: RespClient, type: string, key: string): Promise<unknown> {
+  if (type === 'hash') return readFields(client, key);
+  // As in Redis, the compact encoding stores the score -0 as 0. As text, both are 0.
+  if (type === 'zset') return String(await client.must('ZRANGE', key, 0, -1, 'WITHSCORES'));
+  const digest = client.must('DEBUG', 'DIGEST-VALUE', key);
+  if (type !== 'stream') return digest;
+  // An error means that the key has expired meanwhile.
+  return Promise.all([digest, client.call('XINFO', 'STREAM', key, 'FULL', 'COUNT', 0).then(withoutLocalFields)]);
+}
+
+/** The name, value and expiry time of each field. */
+async function readFields(client: RespClient, key: string): Promise<Reply[][]> {
+  const fields = [...((await client.must('HGETALL', key)) as Map<string, string>)];
+  if (fields.length === 0) return [];
+  const names = fields.map(([name]) => name);
+  const expiries = (await client.must('HPEXPIRETIME', key, 'FIELDS', names.length, ...names)) as Reply[];
+  return fields.map((field, i) => [...field, expiries[i]]).filter(([, , expiry]) => expiry !== ABSENT);
+}
+
+/** Call it after both were read: an item whose time is over by now may be missing on either side. */
+export function differencesOf(expected: DataItems, found: DataItems): Difference[] {
+  const nowMs = Date.now();
+  const differences: Difference[] = [];
+  for (const name of new Set([...expected.keys(), ...found.keys()])) {
+    const [want, have] = [expected.get(name), found.get(name)];
+    const item = (want ?? have)!;
+    if (want?.digest === have?.digest || (!(want && have) && item.expiresAt <= nowMs)) continue;
+    const [wanted, had] = [want, have].map((one) => one?.digest.slice(0, 1500) ?? 'nothing');
+    differences.push({ key: item.key, text: `${name.slice(0, 200)}\n  expected ${wanted}\n  found    ${had}` });
+  }
+  return differences;
+}

@@ -1,0 +1,250 @@
+/** The three readers of records that the fuzzer compares with the server that ran the commands: a restart, a replica and Raft followers. */
+
+import { freePort } from '../../support/free-port.ts';
+import { ReplyError } from '../../support/reply-reader.ts';
+import { ServerGroup, type ServerProcess, type StartOptions } from '../../support/server-process.ts';
+import { waitUntil } from '../../support/wait-until.ts';
+import type { SeededChoice } from '../differential/seeded-choice.ts';
+import { ask, RaftGroup } from '../raft/raft-group.ts';
+import { DATABASES } from './argument-values.ts';
+import { asOptions, drawDurabilityRule, drawSettings, type Settings, startSettings } from './random-settings.ts';
+import type { Words } from './sample-keys.ts';
+
+/** How to start Skein: as it is, or with planted faults. */
+export type Program = Pick<StartOptions, 'command' | 'nodeOptions' | 'env'>;
+
+/** A server that must have the data of the primary, once it has caught up. */
+export interface Copy {
+  readonly server: ServerProcess;
+  /** It must not have the keys that this setting gives the policy `none`. */
+  readonly durabilityRule: string;
+}
+
+export abstract class Oracle {
+  /** The number of databases that clients can use. */
+  databases = DATABASES;
+  /** The settings of the primary that last longer than a round. */
+  readonly settings: Settings;
+  /** The server that takes the commands. */
+  primary!: ServerProcess;
+  protected readonly choice: SeededChoice;
+  protected readonly program: Program;
+  protected readonly note: (text: string) => void;
+
+  /** `note` adds a line to the transcript of the run. */
+  constructor(choice: SeededChoice, program: Program, note: (text: string) => void) {
+    this.choice = choice;
+    this.program = program;
+    this.note = note;
+    this.settings = startSettings(choice);
+  }
+
+  /** The processes that must be running. */
+  abstract get processes(): ServerProcess[];
+  abstract start(): Promise<void>;
+  /** Commands for the primary that go between those of a round. */
+  abstract events(): Words[];
+  /** Each copy is compared before the next one is asked for. */
+  abstract copies(): AsyncIterable<Copy>;
+  abstract stop(): Promise<void>;
+
+  /** Runs after a comparison. */
+  async prepareNextRound(): Promise<void> {}
+
+  protected changeDurabilityRule(): Words {
+    this.settings['durability-rule'] = drawDurabilityRule(this.choice);
+    return ['CONFIG', 'SET', 'durability-rule', this.settings['durability-rule']];
+  }
+}
+
+async function must(server: ServerProcess, ...words: (string | number)[]): Promise<string> {
+  const reply = await ask(server, ...words);
+  if (reply instanceof ReplyError) throw new Error(`${words.join(' ')}: ${reply.message}`);
+  return String(reply);
+}
+
+async function reloadJournals(server: ServerProcess): Promise<void> {
+  const isIdle = async () => !/aof_rewrite_(in_progress|scheduled):1/.test(await must(server, 'INFO', 'persistence'));
+  await waitUntil('the end of the rewrite', isIdle);
+  await must(server, 'DEBUG', 'LOADAOF');
+}
+
+const JOURNAL_MODES = {
+  appendonly: ['yes'],
+  appendfsync: ['no', 'everysec', 'always'],
+  'cross-shard': ['auto', 'ring'],
+  'feed-backlog-size': ['0', '1mb'],
+};
+
+/** The copy is the server itself after it has loaded its journals again. In some runs it is the only node of a cluster. */
+class RestartOracle extends Oracle {
+  private readonly servers = new ServerGroup();
+
+  get processes(): ServerProcess[] {
+    return [this.primary];
+  }
+
+  async start(): Promise<void> {
+    Object.assign(this.settings, drawSettings(this.choice, JOURNAL_MODES));
+    const isCluster = this.choice.chance(0.15);
+    if (isCluster) Object.assign(this.settings, { 'cluster-enabled': 'yes', 'cluster-port': String(await freePort()) });
+    this.primary = await this.servers.start({ ...this.program, skeinOptions: asOptions(this.settings) });
+    if (!isCluster) return;
+    this.databases = 1;
+    await must(this.primary, 'CLUSTER', 'ADDSLOTSRANGE', 0, 16383);
+    await this.untilServing();
+  }
+
+  private async untilServing(): Promise<void> {
+    if (this.settings['cluster-enabled'] === undefined) return;
+    await waitUntil('the slots', async () => (await must(this.primary, 'CLUSTER', 'INFO')).includes('state:ok'));
+  }
+
+  events(): Words[] {
+    const { choice } = this;
+    if (choice.chance(0.15)) return [['BGREWRITEAOF']];
+    if (choice.chance(0.2)) return [this.changeDurabilityRule()];
+    if (choice.chance(0.05)) return [['DEBUG', 'RELOAD']];
+    return choice.chance(0.05) ? ['no', 'yes'].map((value) => ['CONFIG', 'SET', 'appendonly', value]) : [];
+  }
+
+  /** DEBUG LOADAOF replays the same files as a start in a fraction of its time, so most rounds use it. */
+  async *copies(): AsyncIterable<Copy> {
+    const { choice } = this;
+    if (choice.chance(0.1)) await must(this.primary, 'BGREWRITEAOF').catch(unlessRewriting);
+    if (choice.chance(0.08)) await this.restart();
+    else {
+      this.note('DEBUG LOADAOF');
+      await reloadJournals(this.primary);
+    }
+    yield { server: this.primary, durabilityRule: this.settings['durability-rule'] };
+  }
+
+  /** An operator may also change the rules in the configuration file. */
+  override async prepareNextRound(): Promise<void> {
+    if (!this.choice.chance(0.03)) return;
+    this.changeDurabilityRule();
+    await this.restart();
+  }
+
+  private async restart(): Promise<void> {
+    const signal = this.choice.one(['SIGKILL', 'SIGTERM'] as const);
+    this.note(`${signal} and a start with the durability rules [${this.settings['durability-rule']}]`);
+    this.primary.signal(signal);
+    await this.primary.exit();
+    this.primary = this.servers.add(await this.primary.restart({ skeinOptions: asOptions(this.settings) }));
+    await this.untilServing();
+  }
+
+  stop(): Promise<void> {
+    return this.servers.removeAll();
+  }
+}
+
+function unlessRewriting(error: Error): void {
+  if (!error.message.includes('already in progress')) throw error;
+}
+
+/** The replica has its own number of shards and its own rules, and its own journals are a further copy. */
+class ReplicaOracle extends Oracle {
+  private readonly servers = new ServerGroup();
+  private replica!: ServerProcess;
+  private replicaSettings!: Settings;
+  private fullSyncs = 0;
+
+  get processes(): ServerProcess[] {
+    return [this.primary, this.replica];
+  }
+
+  async start(): Promise<void> {
+    const { choice, program } = this;
+    const modes = { ...JOURNAL_MODES, appendonly: ['yes', 'no'] };
+    Object.assign(this.settings, drawSettings(choice, modes));
+    const own = { ...startSettings(choice), ...drawSettings(choice, JOURNAL_MODES) };
+    this.replicaSettings = own;
+    this.note(`the replica has ${JSON.stringify(own)}`);
+    [this.primary, this.replica] = await Promise.all(
+      [this.settings, own].map((settings) => this.servers.start({ ...program, skeinOptions: asOptions(settings) })),
+    );
+    await this.attach();
+  }
+
+  private async attach(): Promise<void> {
+    this.note('full synchronization');
+    this.fullSyncs++;
+    await must(this.replica, 'REPLICAOF', '127.0.0.1', this.primary.port);
+    await waitUntil('the link', async () => (await must(this.replica, 'INFO')).includes('master_link_status:up'));
+  }
+
+  events(): Words[] {
+    return this.choice.chance(0.1) ? [this.changeDurabilityRule()] : [];
+  }
+
+  async *copies(): AsyncIterable<Copy> {
+    const count = Number(/sync_full:(\d+)/.exec(await must(this.primary, 'INFO', 'stats'))![1]);
+    if (count > this.fullSyncs) throw new Error('an unplanned full synchronization may have hidden a difference');
+    const { replica } = this;
+    yield { server: replica, durabilityRule: '' };
+    if (!this.choice.chance(0.15)) return;
+    this.note('the replica becomes a master and loads its own journals');
+    await must(replica, 'REPLICAOF', 'NO', 'ONE');
+    await reloadJournals(replica);
+    yield { server: replica, durabilityRule: this.replicaSettings['durability-rule'] };
+    await must(replica, 'DEBUG', 'CHANGE-REPL-ID');
+    await this.attach();
+  }
+
+  stop(): Promise<void> {
+    return this.servers.removeAll();
+  }
+}
+
+/** The copies are the followers of a group of three. The leader changes, and members restart from their snapshots and logs. */
+class RaftOracle extends Oracle {
+  private readonly group = new RaftGroup();
+
+  get processes(): ServerProcess[] {
+    return this.group.nodes;
+  }
+
+  async start(): Promise<void> {
+    const { group, program } = this;
+    // The timeout is long because an unplanned election would drop the keys without durability in the middle of a round.
+    const timeouts = { 'raft-election-timeout': '20000', 'raft-wait': '45000' };
+    Object.assign(this.settings, timeouts, drawSettings(this.choice, { 'raft-snapshot-after': ['64mb', '256kb'] }));
+    const options = asOptions(this.settings);
+    this.primary = await group.add(options, program);
+    await Promise.all([group.add(options, program), group.add(options, program)]);
+    await group.untilVoters(3);
+  }
+
+  events(): Words[] {
+    return this.choice.chance(0.1) ? [['BGREWRITEAOF']] : [];
+  }
+
+  async *copies(): AsyncIterable<Copy> {
+    for (const server of this.group.others(this.primary))
+      yield { server, durabilityRule: this.settings['durability-rule'] };
+  }
+
+  override async prepareNextRound(): Promise<void> {
+    const { choice, group } = this;
+    const follower = choice.one(group.others(this.primary));
+    if (choice.chance(0.08)) {
+      this.note('another member takes over');
+      await group.takeOver(follower);
+      this.primary = await group.leader();
+    } else if (choice.chance(0.04)) {
+      this.note('a follower restarts');
+      await follower.kill();
+      await group.restart(follower);
+    }
+  }
+
+  stop(): Promise<void> {
+    return this.group.removeAll();
+  }
+}
+
+export const ORACLES = { restart: RestartOracle, replica: ReplicaOracle, raft: RaftOracle };
+export type OracleName = keyof typeof ORACLES;

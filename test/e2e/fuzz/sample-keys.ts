@@ -1,0 +1,70 @@
+/** The keys that the fuzzer uses, and commands that give each a value of the type in its name. */
+import type { Reply } from '../../support/reply-reader.ts';
+import { LIBRARY, SCRIPT } from './argument-values.ts';
+
+export type Words = string[];
+
+/** Rules name these prefixes, so a command with two keys often crosses from one rule to another. */
+export const PREFIXES = ['plain:', 'cache:'];
+/** With two or four shards, the first two tags are in different shards. */
+export const TAGS = ['{a}', '{b}'];
+/** These keys have a meaning for the server, or an unusual form. */
+export const ODD_KEYS = ['', '{a}:history:plain:string{a}', '{a}:history:cache:list{a}', 'DB', `${'k'.repeat(300)}{a}`];
+
+const MANY = Array.from({ length: 140 }, (_, i) => String(i));
+const ENTRIES = ['XADD 1-1 a 1', 'XADD 2-0 b 2', 'XADD 3-5 a 3', 'XADD 4-0 a 4'];
+
+/** The variants of each type. A line is a command without its key; `_` marks a key that is not the first argument. */
+const SAMPLES: Readonly<Record<string, readonly (readonly string[])[]>> = {
+  string: [['SET 12'], ['SET a'], ['SET 1.5 PX 100000'], ['SET 9223372036854775806']],
+  list: [['RPUSH 2 1 12'], ['RPUSH a b c a'], [`RPUSH ${MANY.join(' ')}`]],
+  set: [['SADD 1 2 12'], ['SADD a b c 1'], [`SADD a b ${MANY.join(' ')}`]],
+  'sorted-set': [['ZADD 1 a 2 b 3 c'], ['ZADD 0 a 0 b inf 1'], [`ZADD 1 a ${MANY.map((n) => `${n} ${n}`).join(' ')}`]],
+  hash: [
+    ['HSET a 1 b 2 c x'],
+    ['HSET a 1 b 2.5 c 3', 'HPEXPIRE 100000 FIELDS 1 a', 'HPEXPIRE 3 FIELDS 1 b'],
+    [`HSET a 1 b ${'v'.repeat(100)}`, 'HPEXPIRE 100000 FIELDS 1 b'],
+  ],
+  stream: [
+    [...ENTRIES, 'XGROUP CREATE _ a 0', 'XREADGROUP GROUP a a COUNT 2 STREAMS _ >'],
+    [...ENTRIES, 'XGROUP CREATE _ a 0', 'XGROUP CREATE _ b 0', 'XREADGROUP GROUP a b STREAMS _ >', 'XDEL 2-0'],
+    ['XGROUP CREATE _ a $ MKSTREAM'],
+  ],
+  geo: [['GEOADD 1 1 a 1.5 2 b 13.4 50 c']],
+  hyperloglog: [['PFADD a b c'], [`PFADD ${MANY.join(' ')}`]],
+};
+
+export const TYPES = Object.keys(SAMPLES);
+
+/** The type of the keys that the commands of a group work on; undefined if they work on any. */
+export function typeOfGroup(group: string): string | undefined {
+  return group === 'bitmap' ? 'string' : TYPES.find((type) => type === group);
+}
+
+/** For each variant of `type`, the commands that replace `key` with it. */
+export function samplesOf(type: string, key: string): Words[][] {
+  return SAMPLES[type].map((lines) => [['DEL', key], ...lines.map((line) => withKey(line.split(' '), key))]);
+}
+
+function withKey(words: Words, key: string): Words {
+  return words.includes('_') ? words.map((word) => (word === '_' ? key : word)) : words.toSpliced(1, 0, key);
+}
+
+/** Arguments that only a server can make. All texts are latin1. */
+export interface Payloads {
+  readonly values: readonly string[];
+  readonly libraries: string;
+  readonly scriptSha: string;
+}
+
+/** Has a server dump each sample. `call` runs one command there. */
+export async function collectPayloads(call: (words: Words) => Reply | Promise<Reply>): Promise<Payloads> {
+  const values: string[] = [];
+  for (const commands of TYPES.flatMap((type) => samplesOf(type, 'sample'))) {
+    await Promise.all(commands.map(call));
+    values.push(String(await call(['DUMP', 'sample'])));
+  }
+  await call(['FUNCTION', 'LOAD', 'REPLACE', LIBRARY]);
+  const libraries = String(await call(['FUNCTION', 'DUMP']));
+  return { values, libraries, scriptSha: String(await call(['SCRIPT', 'LOAD', SCRIPT])) };
+}

@@ -1,0 +1,89 @@
+/** Requests that wait for an answer, and their bodies, cannot fill a small heap. */
+import { once } from 'node:events';
+import net from 'node:net';
+import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
+import { waitUntil } from '../../support/wait-until.ts';
+import { type HttpServer, HttpServers } from './http-server.ts';
+
+const HEADERS = 'Host: localhost\r\nAuthorization: Bearer secret\r\n';
+const BLOCKING = `GET /blpop/empty/0 HTTP/1.1\r\n${HEADERS}`;
+const TINY_CHUNKS = `Transfer-Encoding: chunked\r\n\r\n${'1\r\nx\r\n'.repeat(15_000)}0\r\n\r\n`;
+
+const servers = new HttpServers();
+let server: HttpServer;
+beforeAll(async () => {
+  server = await servers.start({
+    nodeOptions: ['--max-old-space-size=96'],
+    options: { requirepass: 'secret' },
+    skeinOptions: { workers: 1 },
+  });
+});
+afterEach(async () => {
+  expect((await server.ask('/ping', { headers: { Authorization: 'Bearer secret' } })).json).toEqual({ result: 'PONG' });
+});
+afterAll(() => servers.removeAll());
+
+/** Sends raw bytes. Resolves with what came until the server closed the connection. */
+function raw(text: string): Promise<string> {
+  return new Promise((resolve) => {
+    const socket = net.connect(server.port, '127.0.0.1', () => socket.write(text));
+    let received = '';
+    socket.on('data', (chunk) => (received += chunk));
+    socket.on('close', () => resolve(received));
+    // The end may come as a reset.
+    socket.on('error', () => {});
+  });
+}
+
+test.each([
+  ['of the request that is being answered', BLOCKING + TINY_CHUNKS],
+  ['of later requests', `${BLOCKING}\r\n${`POST /set/k HTTP/1.1\r\n${HEADERS}${TINY_CHUNKS}`.repeat(100)}`],
+])('a client is closed when too many chunks wait in the body %s', async (_, text) => {
+  expect(await raw(text)).toBe('');
+});
+
+test('a body that has waited arrives whole, and its memory is given back', async () => {
+  const body = 'x'.repeat(200_000);
+  const pair =
+    `GET /blpop/empty/0.001 HTTP/1.1\r\n${HEADERS}\r\n` +
+    `POST /append/waited HTTP/1.1\r\n${HEADERS}Content-Length: ${body.length}\r\n\r\n${body}`;
+  const received = await raw(`${pair.repeat(40)}GET /ping HTTP/1.1\r\n${HEADERS}Connection: close\r\n\r\n`);
+  expect(received).toContain(`{"result":${40 * body.length}}`);
+});
+
+test.each([
+  ['without a Host header', 'GET / HTTP/1.1\r\n', 400],
+  ['with an unknown expectation', 'GET / HTTP/1.1\r\nHost: a\r\nExpect: a\r\n', 417],
+])('requests %s are refused, and strangers who pipeline them are closed', async (_, head, status) => {
+  expect(await raw(`${head}Connection: close\r\n\r\n`)).toContain(`HTTP/1.1 ${status}`);
+  expect((await raw(`${head}\r\n`.repeat(3000))).split('HTTP/1.1').length).toBeLessThan(100);
+});
+
+test('the rest of what closed strangers have sent at the same moment is not parsed', async () => {
+  const requests = 'GET / HTTP/1.1\r\nHost:a\r\n\r\n'.repeat(2400);
+  const sockets = Array.from({ length: 150 }, () => net.connect(server.port, '127.0.0.1').on('error', () => {}));
+  const next = (socket: net.Socket, event: string) => new Promise((resolve) => socket.once(event, resolve));
+  for (const socket of sockets) socket.write('GET /healthz HTTP/1.1\r\nHost:a\r\n\r\n');
+  await Promise.all(sockets.map((socket) => next(socket, 'data')));
+  // The server finds all sockets readable in one turn of its event loop.
+  process.kill(server.process.pid, 'SIGSTOP');
+  for (const socket of sockets) socket.write(requests);
+  process.kill(server.process.pid, 'SIGCONT');
+  await Promise.all(sockets.map((socket) => next(socket, 'close')));
+});
+
+test('when there are too many strangers, the oldest is closed, and no user', async () => {
+  const open = async (request: string): Promise<net.Socket> => {
+    const socket = net.connect(server.port, '127.0.0.1').on('error', () => {});
+    socket.write(request);
+    await once(socket, 'data');
+    return socket;
+  };
+  const unfinished = 'POST /healthz HTTP/1.1\r\nHost: a\r\nContent-Length: 5\r\n\r\n';
+  const user = await open(`GET /ping HTTP/1.1\r\n${HEADERS}\r\n`);
+  const oldest = await open(unfinished);
+  const others = await Promise.all(Array.from({ length: 400 }, () => open(unfinished)));
+  await waitUntil('the oldest is closed', () => oldest.destroyed);
+  expect(user.destroyed).toBe(false);
+  for (const socket of [user, ...others]) socket.destroy();
+});

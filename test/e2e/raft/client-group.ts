@@ -1,0 +1,60 @@
+/** A group for tests of clients: it closes their connections, and moves the leader on request. */
+import { readFileSync } from 'node:fs';
+import { expect } from 'vitest';
+import type { RespClient } from '../../support/resp-client.ts';
+import type { Options, ServerProcess } from '../../support/server-process.ts';
+import { PATIENCE_MS } from '../../support/wait-until.ts';
+import { ask, RaftGroup, raftInfo } from './raft-group.ts';
+
+export const PATIENT: Options = { 'raft-wait': PATIENCE_MS, 'raft-election-timeout': 2500 };
+
+export function errorLike(pattern: RegExp): unknown {
+  return expect.objectContaining({ message: expect.stringMatching(pattern) });
+}
+
+export class ClientGroup extends RaftGroup {
+  private readonly clients: RespClient[] = [];
+
+  async connect(node: ServerProcess, resp: 2 | 3 = 2): Promise<RespClient> {
+    const client = await node.connect(resp);
+    this.clients.push(client);
+    return client;
+  }
+
+  /** The leader, then the others, when all of them know it. */
+  async roles(): Promise<ServerProcess[]> {
+    await this.until('all nodes know a leader that serves', async () => {
+      const infos = await Promise.all(this.running.map(raftInfo));
+      const id = infos.find((info) => info['raft_state'] === 'leading')?.['raft_node_id'];
+      return infos.every((info) => info['raft_leader_id'] === id && info['raft_state'] !== 'loading');
+    });
+    const leader = await this.leader();
+    return [leader, ...this.others(leader)];
+  }
+
+  async moveLeaderTo(node: ServerProcess): Promise<void> {
+    await this.until('the node leads', async () => (await ask(node, 'CLUSTER', 'FAILOVER')) === 'OK');
+    await this.roles();
+  }
+
+  /** A signal takes time to arrive. */
+  freeze(node: ServerProcess): Promise<void> {
+    node.signal('SIGSTOP');
+    return this.until('it stands still', () => readFileSync(`/proc/${node.pid}/stat`, 'latin1').includes(') T '));
+  }
+
+  async configure(...words: (string | number)[]): Promise<void> {
+    for (const node of this.running) expect(await ask(node, 'CONFIG', 'SET', ...words)).toBe('OK');
+  }
+
+  async relayedAt(node: ServerProcess): Promise<number> {
+    return Number((await raftInfo(node))['raft_relayed_commands']);
+  }
+
+  /** Between tests. */
+  async heal(): Promise<void> {
+    for (const client of this.clients.splice(0)) client.close();
+    for (const node of this.running) node.signal('SIGCONT');
+    for (const node of this.nodes.filter(({ running }) => !running)) await this.restart(node);
+  }
+}

@@ -1,0 +1,34 @@
+import { afterEach, expect, test } from 'vitest';
+import { ReplyError } from '../../support/reply-reader.ts';
+import { ask, RaftGroup } from './raft-group.ts';
+
+const group = new RaftGroup();
+afterEach(() => group.removeAll());
+
+test('the rules of the first member hold for all: some keys answer without a majority, and some end with the term', async () => {
+  const calm = { 'raft-election-timeout': 15_000, 'raft-wait': 45_000 };
+  const first = await group.add({ ...calm, 'durability-rule': ['cache:*', 'none', 'fast:*', 'everysec'] });
+  const second = await group.add(calm);
+  await group.untilVoters(2);
+  await group.untilApplied();
+  expect(await ask(second, 'CONFIG', 'GET', 'durability-rule')).toContain('cache:* none fast:* everysec');
+  expect(await ask(second, 'CONFIG', 'SET', 'durability-rule', '')).toBeInstanceOf(ReplyError);
+  await ask(first, 'SET', 'plain', 1);
+  second.signal('SIGSTOP');
+  const client = await first.connect();
+  const replies = await client.pipeline([
+    ['SET', 'cache:a', 1],
+    ['SET', 'fast:a', 1],
+    ['GET', 'fast:a'],
+  ]);
+  second.signal('SIGCONT');
+  expect(replies).toEqual(['OK', 'OK', '1']);
+  for (const node of [second, first]) {
+    expect(await ask(node, 'CLUSTER', 'FAILOVER')).toBe('OK');
+    expect(await ask(node, 'MGET', 'cache:a', 'fast:a', 'plain')).toEqual([null, '1', '1']);
+  }
+  // alone, it cannot know which rounds are committed
+  await Promise.all([first.kill(), second.kill()]);
+  const alone = await group.restart(first);
+  expect(await ask(alone, 'BGSAVE')).toEqual(new ReplyError(expect.stringContaining('has not caught up')));
+});

@@ -1,0 +1,102 @@
+/** The machines of a run, and conditions on all of them. */
+import { PATIENCE_MS, waitUntil } from '../../../support/wait-until.ts';
+import { GroupMachine } from './group-machine.ts';
+import type { RunPlan } from './run-plan.ts';
+import { SwitchedNetwork } from './switched-network.ts';
+
+const POLL_MS = 100;
+
+export class MachineGroup {
+  readonly network = new SwitchedNetwork();
+  readonly machines: GroupMachine[] = [];
+  /** What the run did, with times as in the logs of the servers. */
+  readonly events: string[] = [];
+  /** By region, as `untilLed` saw them last. */
+  leaders: GroupMachine[] = [];
+  leaderChanges = 0;
+  private failure: Error | null = null;
+
+  async start(plan: RunPlan): Promise<void> {
+    await this.network.open(plan.machines);
+    for (let host = 0; host < plan.machines; host++) this.machines.push(new GroupMachine(host, this.network, plan));
+    const [founder, ...others] = this.machines.slice(0, plan.members);
+    await founder.join();
+    for (const machine of others) await machine.join(founder);
+    await this.untilAllVote();
+    await this.untilLed();
+  }
+
+  get members(): GroupMachine[] {
+    return this.machines.filter(({ isMember }) => isMember);
+  }
+
+  note(text: string): void {
+    this.events.push(`${new Date().toISOString().slice(11, 23)} [${performance.now().toFixed(0)}] ${text}`);
+  }
+
+  /** The next wait throws the error. */
+  fail(error: Error): void {
+    this.failure ??= error;
+  }
+
+  until(what: string, condition: () => boolean | Promise<boolean>): Promise<void> {
+    const look = () => {
+      const dead = this.machines.find(({ hasDied }) => hasDied);
+      if (dead) throw new Error(`the server of host ${dead.host} has died:\n${dead.log().slice(-2000)}`);
+      if (this.failure) throw this.failure;
+      return condition();
+    };
+    return waitUntil(what, look, PATIENCE_MS, POLL_MS);
+  }
+
+  private views(): Promise<Record<string, string>[][]> {
+    return Promise.all(this.members.map((member) => member.regions()));
+  }
+
+  /** All members answer, and each region has one leader. */
+  untilLed(): Promise<void> {
+    return this.until('a leader for each region', async () => {
+      const views = await this.views();
+      if (views.some((view) => view.length === 0)) return false;
+      const leaders = views[0].map((_, region) =>
+        this.members.filter((_member, i) => views[i][region]?.['state'] === 'leading'),
+      );
+      if (leaders.some(({ length }) => length !== 1)) return false;
+      if (this.leaders.some((former, region) => leaders[region]?.includes(former) === false)) this.leaderChanges++;
+      this.leaders = leaders.flat();
+      return true;
+    });
+  }
+
+  /** Each member knows for each region that the members vote, and no others. */
+  async allVote(): Promise<boolean> {
+    const count = String(this.members.length);
+    return (await this.views()).every((view) => view.length > 0 && view.every(({ voters }) => voters === count));
+  }
+
+  untilAllVote(): Promise<void> {
+    return this.until('all members vote', () => this.allVote());
+  }
+
+  untilSameData(): Promise<void> {
+    return this.until('equal digests', async () => {
+      const digests = await Promise.all(this.members.map((member) => member.ask('DEBUG', 'DIGEST')));
+      return digests.every((digest) => digest === digests[0] && /[1-9a-f]/.test(String(digest)));
+    });
+  }
+
+  /** For the report of a failed run. */
+  async describe(): Promise<string> {
+    const parts = this.machines.map(async (machine) => {
+      machine.signal('SIGCONT');
+      const regions = (await machine.regions()).map((region) => JSON.stringify(region));
+      return [`--- host ${machine.host}`, ...regions, machine.log()].join('\n');
+    });
+    return [...this.events, ...(await Promise.all(parts))].join('\n');
+  }
+
+  async remove(): Promise<void> {
+    for (const machine of this.machines) await machine.remove();
+    this.network.close();
+  }
+}

@@ -1,0 +1,102 @@
+/** The process of one run. It takes a RunPlan as JSON, and prints a RunResult. run-in-namespace.ts starts it. */
+import { pauseFor } from '../../../support/wait-until.ts';
+import { FAULTS, MEMBERSHIP, SPLIT } from './group-faults.ts';
+import { MachineGroup } from './machine-group.ts';
+import { PacedLoad } from './paced-load.ts';
+import { LEAST_RATE, type RunResult } from './run-in-namespace.ts';
+import { diceFor, pick, type RunPlan } from './run-plan.ts';
+import type { Repair } from './switched-network.ts';
+
+/** The group must serve this many operations at the start, and after each repair. */
+const PROGRESS = 150;
+const MOST_EXTRA_SECONDS = 600;
+/** Lines in the servers' logs which show that the faults have reached these paths. */
+const EFFECTS = {
+  'snapshots installed': /installed the leader/g,
+  rebuilds: /the data is loaded again/g,
+  'disks found full': /the disk is full/g,
+  'disks found failed': /the disk has failed/g,
+};
+
+const plan: RunPlan = JSON.parse(process.argv[2]);
+const roll = diceFor(plan.seed, 'faults');
+const group = new MachineGroup();
+const faults: string[] = [];
+let deck: string[] = [];
+
+/** Each kind comes once before any comes again. */
+function drawKind(): string {
+  if (deck.length === 0) deck = [...(plan.kinds ?? [...Object.keys(FAULTS), MEMBERSHIP])];
+  const [kind] = deck.splice(roll(deck.length), 1);
+  return kind === SPLIT && plan.regions === 1 ? drawKind() : kind;
+}
+
+/** Null: other faults have taken all members. */
+async function begin(kind: string): Promise<Repair | null> {
+  const free = group.members.filter(({ isTaken }) => !isTaken);
+  const leaders = free.filter((member) => group.leaders.includes(member));
+  if (free.length === 0) return null;
+  const victim = pick(roll, roll(3) > 0 && leaders.length > 0 ? leaders : free);
+  group.note(`${kind}: host ${victim.host}; leaders were ${group.leaders.map(({ host }) => host)}`);
+  faults.push(kind);
+  return FAULTS[kind]({ group, plan, roll, victim });
+}
+
+/** One or two faults that overlap, their repair, and proof that the group works again. */
+async function episode(load: PacedLoad): Promise<void> {
+  const kinds = [...new Set(Array.from({ length: 1 + roll(2) }, drawKind))];
+  const repairs: (Repair | null)[] = [];
+  for (const kind of kinds[1] === MEMBERSHIP ? kinds.reverse() : kinds) {
+    repairs.unshift(await begin(kind));
+    await pauseFor(roll(2) * roll(2 * plan.electionMs));
+  }
+  await pauseFor(plan.electionMs + roll(3 * plan.electionMs));
+  group.note('repair');
+  for (const repair of repairs) await repair?.();
+  for (const machine of group.machines) machine.isTaken = false;
+  await untilWorking(load);
+}
+
+async function untilWorking(load: PacedLoad): Promise<void> {
+  const goal = load.answered + PROGRESS;
+  await group.until('progress without a fault', () => load.answered >= goal);
+  await group.untilLed();
+}
+
+async function run(load: PacedLoad): Promise<RunResult> {
+  const startMs = performance.now();
+  const elapsed = () => (performance.now() - startMs) / 1000;
+  const hasTime = () => elapsed() >= plan.seconds && load.answered >= LEAST_RATE * plan.seconds;
+  // a planted fault can keep the others from winning an election
+  const hasNewLeader = () => group.leaderChanges > 0 || plan.plants !== undefined;
+  const isEnough = () => hasTime() && faults.length >= plan.faults && hasNewLeader();
+  await untilWorking(load);
+  while (!isEnough() && elapsed() < plan.seconds + MOST_EXTRA_SECONDS) await episode(load);
+  const totals = { seconds: elapsed(), operations: load.answered, faults, leaderChanges: group.leaderChanges };
+  await group.untilAllVote();
+  await load.finish();
+  await group.untilSameData();
+  const logs = group.machines.map((machine) => machine.log()).join('');
+  const trace = /^.*\n\s+at .*:\d+/m.exec(logs);
+  if (trace !== null) throw new Error(`a server has logged an exception: ${trace[0]}`);
+  const effects = Object.entries(EFFECTS).map(([name, line]) => [name, logs.match(line)?.length ?? 0]);
+  return { ...totals, counts: { ...load.lists.kinds, ...load.clients.errors, ...Object.fromEntries(effects) } };
+}
+
+// the disks must be unmounted
+for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => group.fail(new Error(`ended by ${signal}`)));
+process.on('uncaughtException', (error) => group.fail(error));
+
+let load: PacedLoad | undefined;
+let result: RunResult;
+try {
+  await group.start(plan);
+  load = new PacedLoad(group, plan);
+  result = await run(load);
+} catch (error) {
+  result = { failure: (error as Error).message, logs: await group.describe() };
+} finally {
+  load?.close();
+  await group.remove();
+}
+process.stdout.write(JSON.stringify(result), () => process.exit());

@@ -1,0 +1,37 @@
+/** Starts a fault run in a process and a network namespace of its own. */
+import { execFile } from 'node:child_process';
+import { fileURLToPath } from 'node:url';
+import { promisify } from 'node:util';
+import { canMakeDisks } from '../../crash/loop-disk.ts';
+import type { RunPlan } from './run-plan.ts';
+import { canMakeBridges } from './switched-network.ts';
+
+/** Operations a second. */
+export const LEAST_RATE = 100;
+
+export interface PassedRun {
+  readonly seconds: number;
+  readonly operations: number;
+  readonly faults: readonly string[];
+  readonly leaderChanges: number;
+  /** Kinds of transactions, errors that clients got, and effects of the faults. */
+  readonly counts: Readonly<Record<string, number>>;
+}
+
+export type RunResult = PassedRun | { readonly failure: string; readonly logs: string };
+
+export async function canRunFaults(): Promise<boolean> {
+  return canMakeBridges() && canMakeDisks();
+}
+
+export async function runInNamespace(plan: RunPlan): Promise<RunResult> {
+  const program = fileURLToPath(new URL('one-fault-run.ts', import.meta.url));
+  const args = ['--pdeathsig', 'TERM', 'unshare', '--net', process.execPath, program, JSON.stringify(plan)];
+  const { stdout } = await promisify(execFile)('setpriv', args, { maxBuffer: 1 << 28 });
+  return JSON.parse(stdout);
+}
+
+/** A run with less than this proves too little. */
+export function isValid({ operations, seconds, faults, leaderChanges }: PassedRun): boolean {
+  return operations >= LEAST_RATE * seconds && faults.length >= 10 && leaderChanges >= 1;
+}

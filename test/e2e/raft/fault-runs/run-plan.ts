@@ -1,0 +1,49 @@
+/** What a seed decides before a run starts. */
+import { createHash } from 'node:crypto';
+import type { Plant } from '../../../support/planted-server.ts';
+import type { Options } from '../../../support/server-process.ts';
+import { dice } from '../../checkers/concurrent-clients.ts';
+import type { Roll } from '../../checkers/list-append-clients.ts';
+
+export const SHARDS = 8;
+
+export interface RunPlan {
+  readonly seed: number;
+  /** A run goes on until it has had this time, these faults and a change of leader. */
+  readonly seconds: number;
+  readonly faults: number;
+  readonly machines: number;
+  /** At the start. */
+  readonly members: number;
+  /** Splits during the run can make this many. */
+  readonly regions: number;
+  readonly electionMs: number;
+  readonly settings: Options;
+  /** Only these kinds of faults. */
+  readonly kinds?: readonly string[];
+  readonly plants?: readonly Plant[];
+}
+
+export const pick = <T>(roll: Roll, items: readonly T[]): T => items[roll(items.length)];
+
+/** Neighbouring seeds of `dice` give the same or similar numbers. */
+export function diceFor(seed: number, purpose: string): Roll {
+  return dice(createHash('sha1').update(`${seed} ${purpose}`).digest().readInt32LE());
+}
+
+/** Odd seeds have several regions. */
+export function planOf(seed: number, seconds = 30): RunPlan {
+  const roll = diceFor(seed, 'plan');
+  const regions = seed % 2 === 0 ? 1 : 4;
+  const members = pick(roll, [3, 3, 3, 5]);
+  const settings = {
+    shards: SHARDS,
+    workers: pick(roll, [1, 2]),
+    'raft-regions': Math.min(regions, 2),
+    'raft-redirect': roll(regions === 1 ? 6 : 2) === 0 ? 'moved' : 'proxy',
+    'raft-snapshot-after': pick(roll, ['64kb', '512kb', '4mb']),
+    'raft-log-keep': pick(roll, [0, 0, '1mb']),
+  };
+  const electionMs = pick(roll, [300, 300, 600]);
+  return { seed, seconds, faults: 10, machines: Math.max(members, 4), members, regions, electionMs, settings };
+}

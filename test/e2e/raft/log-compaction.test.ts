@@ -1,0 +1,47 @@
+/** The snapshots of a region and BGSAVE share one thread, so they take turns. */
+import { afterEach, beforeEach, expect, test } from 'vitest';
+import type { ServerProcess } from '../../support/server-process.ts';
+import { errorLike } from './client-group.ts';
+import { NotedWrites } from './noted-writes.ts';
+import { ask, RaftGroup } from './raft-group.ts';
+
+const ENDLESS_MICROS = 1_000_000_000;
+const group = new RaftGroup();
+let node: ServerProcess;
+
+const delaySaves = (micros: number) => ask(node, 'CONFIG', 'SET', 'rdb-key-save-delay', micros);
+const persistence = async () => String(await ask(node, 'INFO', 'persistence'));
+
+async function expectSnapshot(rewrites: number): Promise<void> {
+  await delaySaves(0);
+  await group.until('a snapshot', () => node.log().includes('saved a snapshot'));
+  await group.until('the count in INFO', async () => (await persistence()).includes(`aof_rewrites:${rewrites}`));
+  expect(await persistence()).toMatch(/aof_rewrite_in_progress:0\s+aof_rewrite_scheduled:0/);
+  expect(node.log()).not.toContain('could not save');
+}
+
+beforeEach(async () => {
+  [node] = await group.start(1, { 'raft-snapshot-after': '1mb' });
+  await new NotedWrites(group).write(node);
+  await delaySaves(ENDLESS_MICROS);
+});
+afterEach(() => group.removeAll());
+
+test('INFO shows BGREWRITEAOF, and a second one is refused', async () => {
+  expect(await ask(node, 'BGREWRITEAOF')).toMatch(/started$/);
+  expect(await persistence()).toContain('aof_rewrite_in_progress:1');
+  expect(await ask(node, 'BGREWRITEAOF')).toEqual(errorLike(/already in progress$/));
+  await expectSnapshot(1);
+});
+
+test('BGREWRITEAOF waits for BGSAVE', async () => {
+  expect(await ask(node, 'BGSAVE')).toMatch(/started$/);
+  expect(await ask(node, 'BGREWRITEAOF')).toMatch(/scheduled$/);
+  await expectSnapshot(1);
+});
+
+test('a log that has grown waits for BGSAVE, and writes go on', async () => {
+  expect(await ask(node, 'BGSAVE')).toMatch(/started$/);
+  await new NotedWrites(group).write(node, 20, 100_000);
+  await expectSnapshot(0);
+});

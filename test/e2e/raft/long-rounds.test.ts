@@ -1,0 +1,26 @@
+/** A round whose copies and checksums take longer than an election timeout. */
+import { afterEach, expect, test } from 'vitest';
+import { planted } from '../../support/planted-server.ts';
+import { ask, RaftGroup } from './raft-group.ts';
+
+const group = new RaftGroup();
+afterEach(() => group.removeAll());
+
+/** Each pass over the value takes 3.2 s. A follower begins an election after 3 s at the latest. */
+const VALUE_BYTES = 17_000_000;
+const SLOW_SLICES = {
+  file: 'src/features/raft/long-work.ts',
+  text: '    work(start,',
+  replacement: 'if (start > 0) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 200); work(start,',
+};
+
+test('it commits, because heartbeats go on', async () => {
+  const node = await group.add({}, planted([SLOW_SLICES]));
+  await group.add({}, planted([SLOW_SLICES]));
+  await group.untilVoters(2);
+  const write = () => ask(node, 'SET', 'long', Buffer.alloc(VALUE_BYTES, 'x'));
+  // a busy machine can cause an election, too
+  let reply = await write();
+  for (let tries = 1; reply !== 'OK' && tries < 4; tries++) reply = await write();
+  expect(reply, group.logs()).toBe('OK');
+});

@@ -1,0 +1,124 @@
+/** A Raft group of real processes. `removeAll` belongs into `afterEach` or `afterAll`. */
+import { freePort } from '../../support/free-port.ts';
+import type { Reply } from '../../support/reply-reader.ts';
+import type { Command } from '../../support/resp-client.ts';
+import { SKEIN, serverUnderTest } from '../../support/server-command.ts';
+import { type Options, ServerGroup, type ServerProcess, type StartOptions } from '../../support/server-process.ts';
+import { PATIENCE_MS, waitUntil } from '../../support/wait-until.ts';
+
+/** On a busy machine the default timeout would cause elections that no test has asked for. */
+export const CALM: Options = { workers: 1, shards: 2, 'raft-election-timeout': 1500, 'enable-debug-command': 'yes' };
+const POLL_MS = 25;
+const MEMBER = serverUnderTest().kind === 'skein' ? serverUnderTest() : SKEIN;
+
+/** One command on a connection of its own. */
+export async function ask(node: ServerProcess, ...command: Command): Promise<Reply> {
+  const client = await node.connect();
+  try {
+    return await client.call(...command);
+  } finally {
+    client.close();
+  }
+}
+
+/** The fields of INFO raft. */
+export async function raftInfo(node: ServerProcess): Promise<Record<string, string>> {
+  const lines = String(await ask(node, 'INFO', 'raft')).matchAll(/^(\w+):(.*)$/gm);
+  return Object.fromEntries(Array.from(lines, ([, name, value]) => [name, value]));
+}
+
+export class RaftGroup {
+  /** In the order of their first start. A restart replaces the entry. */
+  readonly nodes: ServerProcess[] = [];
+  private readonly servers = new ServerGroup();
+  private options: Options = CALM;
+
+  /** Returns when all `size` nodes vote. `options` count for nodes that are added later, too. */
+  async start(size: number, options: Options = {}): Promise<ServerProcess[]> {
+    this.options = { ...CALM, ...options };
+    await this.add();
+    await Promise.all(Array.from({ length: size - 1 }, () => this.add()));
+    await this.untilVoters(size);
+    return [...this.nodes];
+  }
+
+  /** Starts a node. The first one makes the group; the others join at the first one that runs. */
+  async add(options: Options = {}, start: Partial<StartOptions> = {}): Promise<ServerProcess> {
+    const [member] = this.running;
+    const role: Options = member === undefined ? { raft: 'yes' } : { 'raft-join': `127.0.0.1:${member.port}` };
+    const skeinOptions = { ...this.options, ...role, 'raft-port': await freePort(), ...options };
+    const node = await this.servers.start({ command: MEMBER, skeinOptions, ...start });
+    this.nodes.push(node);
+    return node;
+  }
+
+  /** Starts a node that has ended, with the same command line. */
+  async restart(node: ServerProcess, changes: Partial<StartOptions> = {}): Promise<ServerProcess> {
+    const next = this.servers.add(await node.restart(changes));
+    this.nodes[this.nodes.indexOf(node)] = next;
+    return next;
+  }
+
+  get running(): ServerProcess[] {
+    return this.nodes.filter((node) => node.running);
+  }
+
+  others(node: ServerProcess): ServerProcess[] {
+    return this.running.filter((other) => other !== node);
+  }
+
+  /** Waits until exactly one of `among` leads region 0. Leave out stopped processes: they do not answer. */
+  async leader(among = this.running): Promise<ServerProcess> {
+    let leaders: ServerProcess[] = [];
+    await this.until('one leader', async () => {
+      const infos = await Promise.all(among.map(raftInfo));
+      leaders = among.filter((_, i) => infos[i]['raft_role'] === 'leader');
+      return leaders.length === 1;
+    });
+    return leaders[0];
+  }
+
+  /** This and `forget` try again, because a busy machine can make an attempt fail. */
+  takeOver(node: ServerProcess): Promise<void> {
+    return this.until('CLUSTER FAILOVER', async () => (await ask(node, 'CLUSTER', 'FAILOVER')) === 'OK');
+  }
+
+  forget(at: ServerProcess, id: string): Promise<void> {
+    return this.until('CLUSTER FORGET', async () =>
+      /OK|Unknown node/.test(JSON.stringify(await ask(at, 'CLUSTER', 'FORGET', id))),
+    );
+  }
+
+  untilVoters(count: number, among = this.running): Promise<void> {
+    return this.until(`${count} voters`, async () =>
+      (await Promise.all(among.map(raftInfo))).every((info) => Number(info['raft_voters']) === count),
+    );
+  }
+
+  /** Waits until `among` have applied what is committed now in region 0. */
+  async untilApplied(among = this.running): Promise<void> {
+    const committed = Number((await raftInfo(await this.leader(among)))['raft_commit_index']);
+    await this.until(`round ${committed} is applied`, async () =>
+      (await Promise.all(among.map(raftInfo))).every((info) => Number(info['raft_applied_index']) >= committed),
+    );
+  }
+
+  /** As `waitUntil`, with the logs of the nodes in its error. */
+  async until(what: string, condition: () => boolean | Promise<boolean>): Promise<void> {
+    try {
+      await waitUntil(what, condition, PATIENCE_MS, POLL_MS);
+    } catch (cause) {
+      throw new Error(`${(cause as Error).message}\n${this.logs()}`, { cause });
+    }
+  }
+
+  logs(): string {
+    return this.nodes.map((node) => `--- port ${node.port}\n${node.log().slice(-2500)}`).join('\n');
+  }
+
+  async removeAll(): Promise<void> {
+    this.nodes.length = 0;
+    this.options = CALM;
+    await this.servers.removeAll();
+  }
+}

@@ -1,0 +1,111 @@
+/** Masters that fail in ways that are easy to overlook: half stuck, back without their last writes, killed right after their promotion. */
+import { afterEach, expect, test } from 'vitest';
+import { infoNumber } from '../../../bench/support/compare-servers.ts';
+import { describeWith } from '../../support/describe-with.ts';
+import { frame, type RespClient } from '../../support/resp-client.ts';
+import { SKEIN, STOCK } from '../../support/server-command.ts';
+import { ServerGroup, ServerProcess, type StartOptions } from '../../support/server-process.ts';
+import { cutFile, fileBytes, lastIncrement } from '../crash/data-files.ts';
+import { eventually, haveSameDigest, PATIENCE_MS, shows, untilShown } from './info-waits.ts';
+
+const servers = new ServerGroup();
+afterEach(() => servers.removeAll());
+
+const options = { appendonly: 'yes', 'enable-debug-command': 'yes' };
+const start = (more: Partial<StartOptions> = {}) =>
+  servers.start({ command: SKEIN, options, skeinOptions: { workers: 2, shards: 2 }, ...more });
+
+async function startSentinel(master: ServerProcess): Promise<RespClient> {
+  const config = `sentinel monitor group 127.0.0.1 ${master.port} 2\nsentinel down-after-milliseconds group 500\n`;
+  const sentinel = servers.add(await ServerProcess.spawn({ command: STOCK, config, options: { sentinel: [] } }));
+  await eventually('the sentinel runs', () => sentinel.log().includes('+monitor'));
+  return sentinel.connect();
+}
+
+/** The transaction with which Sentinel changes a role. */
+async function changeRole(client: RespClient, ...master: (string | number)[]): Promise<void> {
+  const kills = ['normal', 'pubsub'].map((type) => ['CLIENT', 'KILL', 'TYPE', type]);
+  const replies = await client.pipeline([['MULTI'], ['SLAVEOF', ...master], ['CONFIG', 'REWRITE'], ...kills, ['EXEC']]);
+  expect(replies.at(-1)).toEqual(['OK', 'OK', 0, 0]);
+}
+
+describeWith(['redis-server'], 'a master', () => {
+  test('with one stuck worker is down for a sentinel that talks to another worker', async () => {
+    const master = await start();
+    (await master.connect()).send(frame(['DEBUG', 'SLEEP', 600]));
+    // a connection that the sleeping worker gets is never answered
+    const replies: string[] = [];
+    const ping = async (): Promise<void> => {
+      const client = await master.connect();
+      replies.push(String(await client.callRaw(['PING'])));
+      client.close();
+    };
+    await eventually('PING fails', () => {
+      ping().catch(() => {});
+      return replies.some((reply) => /^-STUCK Worker \d /.test(reply));
+    });
+    const client = await master.connect();
+    expect(await client.call('SET', 'others', 'work')).toBe('OK');
+    expect(await client.call('EVAL', "return redis.call('PING')", 0)).toBe('PONG');
+
+    const sentinel = await startSentinel(master);
+    const isDown = async () => String(await sentinel.must('SENTINEL', 'MASTER', 'group')).includes('s_down');
+    await eventually('the sentinel finds it down', isDown);
+    await client.must('CONFIG', 'SET', 'busy-reply-threshold', 0);
+    await eventually('the sentinel finds it up', async () => !(await isDown()));
+  });
+
+  test('that has lost its last writes in a crash lets no replica continue', async () => {
+    const master = await start();
+    const writer = await master.connect();
+    const replicas = [await (await start()).connect(), await (await start({ command: STOCK })).connect()];
+    for (const replica of replicas) await replica.must('REPLICAOF', '127.0.0.1', master.port);
+    await writer.must('SET', 'kept', 1);
+    expect(await writer.call('WAIT', 2, PATIENCE_MS)).toBe(2);
+    const files = [0, 1].map((shard) => lastIncrement(master.folder, shard));
+    const lengths = files.map(fileBytes);
+    await writer.must('SET', 'lost', 1);
+    expect(await writer.call('WAIT', 2, PATIENCE_MS)).toBe(2);
+    await master.kill();
+    // as a power failure does with appendfsync everysec
+    for (const [shard, file] of files.entries()) cutFile(file, lengths[shard]);
+
+    const again = await start({ folder: master.folder });
+    const admin = await again.connect();
+    for (const replica of replicas) {
+      await replica.must('REPLICAOF', '127.0.0.1', again.port);
+      await eventually('equal digests', () => haveSameDigest(admin, replica));
+      expect(await replica.call('MGET', 'kept', 'lost')).toEqual(['1', null]);
+      // the first replica was ahead of the master; the second finds its offset in the new stream
+      await admin.must('SET', 'new', 'x'.repeat(1000));
+    }
+    expect(await infoNumber(again, 'sync_partial_ok')).toBe(0);
+
+    const [, id] = /master_replid:(\w+)/.exec(String(await admin.must('INFO', 'replication')))!;
+    (await again.connect()).send(frame(['PSYNC', id, 1_000_000]));
+    await eventually(
+      'an offset beyond its own gets a full sync',
+      async () => (await infoNumber(again, 'sync_full')) === 3,
+    );
+  });
+
+  test('keeps the role that Sentinel gave it when it is killed at once', async () => {
+    const other = await start({ command: STOCK });
+    await (await other.connect()).must('SET', 'key', 'value');
+    let server = await start({ config: '' });
+    const { folder } = server;
+    const killAndStart = async (): Promise<RespClient> => {
+      await server.kill();
+      server = await start({ folder, command: { ...SKEIN, args: [...SKEIN.args, `${folder}/server.conf`] } });
+      return server.connect();
+    };
+    await changeRole(await server.connect(), '127.0.0.1', other.port);
+    const replica = await killAndStart();
+    await untilShown(replica, /master_link_status:up/);
+    await changeRole(replica, 'NO', 'ONE');
+    await replica.must('SET', 'own', 'write');
+    const master = await killAndStart();
+    expect(await shows(master, /role:master/)).toBe(true);
+    expect(await master.call('MGET', 'key', 'own')).toEqual(['value', 'write']);
+  });
+});

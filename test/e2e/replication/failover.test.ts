@@ -1,0 +1,76 @@
+/** FAILOVER hands the role of the master over, and loses no write. */
+import { afterEach, expect, test } from 'vitest';
+import { describeWith } from '../../support/describe-with.ts';
+import type { RespClient } from '../../support/resp-client.ts';
+import { type ServerCommand, SKEIN, STOCK } from '../../support/server-command.ts';
+import { type Options, ServerGroup, type ServerProcess } from '../../support/server-process.ts';
+import { waitUntil } from '../../support/wait-until.ts';
+
+describeWith(['redis-server'], 'FAILOVER', () => {
+  const servers = new ServerGroup();
+  afterEach(() => servers.removeAll());
+
+  const start = (command: ServerCommand, options: Options = {}): Promise<ServerProcess> => {
+    const own: Options = command === STOCK ? { 'repl-diskless-sync-delay': '0' } : {};
+    return servers.start({ command, options: { ...own, ...options }, skeinOptions: { workers: 2 } });
+  };
+  const field = async (client: RespClient, name: string): Promise<string | undefined> =>
+    new RegExp(`^${name}:(.*)\r$`, 'm').exec(String(await client.call('INFO')))?.[1];
+
+  /** Adds 1 to a counter until a server refuses. Returns the number of acknowledged additions. */
+  async function addUntilRefused(client: RespClient): Promise<number> {
+    for (let sum = 0; ; sum++) {
+      const reply = (await client.callRaw(['INCR', 'counter'])).toString();
+      if (reply.startsWith('-')) {
+        expect(reply).toMatch(/^-READONLY/);
+        return sum;
+      }
+    }
+  }
+
+  test.each([
+    ['Skein', 'Skein', SKEIN, SKEIN],
+    ['Skein', 'Redis', SKEIN, STOCK],
+    ['Redis', 'Skein', STOCK, SKEIN],
+  ])('from %s to %s and back, while clients write', async (_from, _to, first, second) => {
+    const master = await start(first);
+    const replica = await start(second, { replicaof: ['127.0.0.1', String(master.port)] });
+    const [a, b] = [await master.connect(), await replica.connect()];
+    await waitUntil('the replica is online', async () => (await field(a, 'slave0'))?.includes('state=online') === true);
+    let acknowledged = 0;
+    for (const [from, to, next] of [
+      [a, b, replica],
+      [b, a, master],
+    ] as const) {
+      const writers = [];
+      for (let i = 0; i < 4; i++) writers.push(addUntilRefused(await (next === replica ? master : replica).connect()));
+      await waitUntil('writes', async () => Number(await from.call('GET', 'counter')) > acknowledged + 100);
+      await from.must('FAILOVER', 'TO', '127.0.0.1', next.port, 'TIMEOUT', 10_000);
+      for (const sum of await Promise.all(writers)) acknowledged += sum;
+      await waitUntil('the roles have changed', async () => (await field(to, 'role')) === 'master');
+      expect(await to.call('GET', 'counter')).toBe(String(acknowledged));
+      await waitUntil('the link is up', async () => (await field(from, 'master_link_status')) === 'up');
+      expect(await field(from, 'master_failover_state')).toBe('no-failover');
+      expect(await field(to, 'sync_full')).toBe(next === replica ? '0' : '1');
+    }
+  });
+
+  test('a replica that does not answer: writes go on after the timeout, or after ABORT', async () => {
+    const master = await start(SKEIN);
+    const replica = await start(STOCK, { replicaof: ['127.0.0.1', String(master.port)] });
+    const [admin, writer] = [await master.connect(), await master.connect()];
+    await waitUntil('it is online', async () => (await field(admin, 'slave0'))?.includes('state=online') === true);
+    replica.signal('SIGSTOP');
+    await writer.must('SET', 'a', '1');
+    for (const ends of ['timeout', 'abort']) {
+      await admin.must('FAILOVER', ...(ends === 'timeout' ? ['TIMEOUT', 200] : []));
+      expect((await admin.callRaw(['FAILOVER'])).toString()).toBe('-ERR FAILOVER already in progress.\r\n');
+      expect(await field(admin, 'master_failover_state')).toBe('waiting-for-sync');
+      const written = writer.must('SET', 'a', '2');
+      if (ends === 'abort') await admin.must('FAILOVER', 'ABORT');
+      await written;
+      await waitUntil('it has ended', async () => (await field(admin, 'master_failover_state')) === 'no-failover');
+    }
+    expect(await field(admin, 'role')).toBe('master');
+  });
+});

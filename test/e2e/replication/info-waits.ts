@@ -1,0 +1,23 @@
+/** What INFO tells about masters and replicas, and waits that ask seldom enough not to disturb them. */
+import type { RespClient } from '../../support/resp-client.ts';
+import { waitUntil } from '../../support/wait-until.ts';
+
+export const PATIENCE_MS = 60_000;
+const POLL_MS = 20;
+
+export function eventually(what: string, condition: () => boolean | Promise<boolean>): Promise<void> {
+  return waitUntil(what, condition, PATIENCE_MS, POLL_MS);
+}
+
+export async function shows(client: RespClient, pattern: RegExp): Promise<boolean> {
+  return pattern.test(String(await client.must('INFO', 'replication', 'persistence')));
+}
+
+export function untilShown(client: RespClient, pattern: RegExp): Promise<void> {
+  return eventually(`INFO shows ${pattern}`, () => shows(client, pattern));
+}
+
+export async function haveSameDigest(a: RespClient, b: RespClient): Promise<boolean> {
+  const [first, second] = await Promise.all([a.call('DEBUG', 'DIGEST'), b.call('DEBUG', 'DIGEST')]);
+  return typeof first === 'string' && first === second;
+}

@@ -1,0 +1,67 @@
+/** Redis 8.8 and Valkey 9.1 as masters: a Skein replica runs what they accept, and WAIT does not count it for what it cannot run. */
+import { afterEach, expect, test } from 'vitest';
+import type { RespClient } from '../../support/resp-client.ts';
+import { type ReferenceName, referenceServer, SKEIN } from '../../support/server-command.ts';
+import { ServerGroup } from '../../support/server-process.ts';
+import { PATIENCE_MS, untilShown } from './info-waits.ts';
+import { infoBecomes, infoField } from './scripted-master.ts';
+
+const servers = new ServerGroup();
+afterEach(() => servers.removeAll());
+
+/** These lines have writes that only such a server accepts. A line that begins with `?` is a read whose replies must agree. */
+const BOTH = ['RPUSH l a b c', 'LSET l 4294967296 x', 'LSET l 9223372036854775807 y', '? LRANGE l 0 -1'];
+const ZERO_BYTES = ['ZADD z NX\0x 1 a', '? ZSCORE z a', 'SORT l ALPHA STORE\0x sorted', '? LLEN sorted'];
+const LINES: Record<string, string[]> = {
+  'redis-8.8': ['SET u 1', 'SET u 2 IFEQ 1 XX', '? GET u', 'SET u 3 IFNE 1 IFNE 1', 'SET v 4 IFNE 1 NX', '? MGET u v'],
+  'valkey-9.1': [
+    ...['HSET h a 1 b 2 c 3', 'HPEXPIREAT h 140737488355328 FIELDS 1 a', 'HSETEX h PXAT 281474976710661 FIELDS 1 b 3'],
+    ...['? HPEXPIRETIME h FIELDS 2 a b', 'HPEXPIREAT h 4611686018427387904 FIELDS 1 c', '? HMGET h a b c'],
+    ...['MSETEX 1 m 1 EX 1000 EX 2000', '? PEXPIRETIME m'],
+  ],
+};
+
+async function startPair(name: ReferenceName): Promise<RespClient[]> {
+  const options = { 'repl-diskless-sync-delay': 0, 'enable-debug-command': 'yes', appendonly: 'yes' };
+  const master = await servers.start({ command: referenceServer(name)!, options });
+  const skeinOptions = { replicaof: ['127.0.0.1', master.port], workers: 1, shards: 2, appendfsync: 'always' };
+  const replica = await servers.start({ command: SKEIN, options, skeinOptions });
+  const clients = [await master.connect(), await replica.connect()];
+  await untilShown(clients[1], /master_link_status:up/);
+  return clients;
+}
+
+for (const name of ['redis-8.8', 'valkey-9.1'] as const) {
+  test.runIf(referenceServer(name))(`a replica runs what only ${name} accepts, and loads it again`, async () => {
+    const [master, replica] = await startPair(name);
+    const lines = [...BOTH, ...ZERO_BYTES, ...LINES[name]].map((line) => line.split(' '));
+    const reads = lines.filter(([first]) => first === '?').map((words) => words.slice(1));
+    for (const words of lines) if (words[0] !== '?') await master.must(...words);
+    const expected = await master.pipeline(reads);
+    await master.must('WAIT', 1, PATIENCE_MS / 10);
+    expect(await infoField(replica, 'master_apply_error')).toBeUndefined();
+    await infoBecomes(replica, 'slave_repl_offset', (await infoField(master, 'master_repl_offset'))!);
+    expect(await replica.pipeline(reads)).toEqual(expected);
+    await replica.must('DEBUG', 'RELOAD');
+    expect(await replica.pipeline(reads)).toEqual(expected);
+
+    await master.must('DEBUG', 'CHANGE-REPL-ID');
+    await master.must('CLIENT', 'KILL', 'TYPE', 'replica');
+    await infoBecomes(replica, 'master_replid', (await infoField(master, 'master_replid'))!);
+    await untilShown(replica, /master_link_status:up/);
+    expect(await replica.pipeline(reads)).toEqual(expected);
+  });
+}
+
+test.runIf(referenceServer('redis-8.8'))('WAIT, WAITAOF and FAILOVER do not rely on a stopped replica', async () => {
+  const [master, replica] = await startPair('redis-8.8');
+  await master.must('SET', 'a', 1);
+  expect(await master.must('WAITAOF', 0, 1, PATIENCE_MS)).toEqual([expect.anything(), 1]);
+  await master.must('ARSET', 'array', 0, 'x');
+  await infoBecomes(replica, 'slave_priority', 0);
+  expect(await master.must('WAIT', 1, 300)).toBe(0);
+  expect(await master.must('WAITAOF', 0, 1, 300)).toEqual([expect.anything(), 0]);
+  await master.must('FAILOVER', 'TO', '127.0.0.1', (await infoField(replica, 'tcp_port'))!, 'FORCE', 'TIMEOUT', 10);
+  await infoBecomes(master, 'master_failover_state', 'no-failover');
+  expect([await infoField(master, 'role'), await infoField(replica, 'role')]).toEqual(['master', 'slave']);
+});

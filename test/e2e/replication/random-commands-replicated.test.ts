@@ -1,0 +1,133 @@
+/**
+ * Replicas have the data of their master after random commands: Skein and stock Redis in both roles, and in a chain. The data is compared
+ * after every round of about a hundred commands, because later writes and flushes would hide a difference.
+ *
+ *   npm run replication:random        a million commands for each chain
+ */
+import { isDeepStrictEqual } from 'node:util';
+import fc from 'fast-check';
+import { afterEach, expect, test } from 'vitest';
+import { infoNumber } from '../../../bench/support/compare-servers.ts';
+import { describeWith } from '../../support/describe-with.ts';
+import type { RespClient } from '../../support/resp-client.ts';
+import { type ServerCommand, SKEIN, STOCK } from '../../support/server-command.ts';
+import { ServerGroup, type ServerProcess } from '../../support/server-process.ts';
+import { waitUntil } from '../../support/wait-until.ts';
+import type { Words } from '../differential/arbitrary-parts.ts';
+import { PATIENCE_MS, untilShown } from './info-waits.ts';
+import { DATABASES, pipelines } from './replicated-arbitraries.ts';
+
+const COMMANDS = Number(process.env['REPLICATED_COMMANDS'] ?? 4000);
+const SEED = fc.readConfigureGlobal()?.seed ?? Date.now() % 1_000_000;
+const REPLAY = `PROPERTY_SEED=${SEED} REPLICATED_COMMANDS=${COMMANDS} npx vitest run test/e2e/replication/random-commands`;
+const CLIENTS = 4;
+const PIPELINE = pipelines(20);
+/**
+ * Distances that a replica of Redis computes again may differ in their last digit (docs/guide/replication.md). And Redis 7.0 does not replicate the key
+ * that BITFIELD makes before OVERFLOW FAIL refuses (docs/guide/differences.md).
+ */
+const STOCK_PIPELINE = PIPELINE.map((commands) =>
+  commands.filter((words) => !words.includes('STOREDIST') && !words.includes('FAIL')),
+);
+
+/** Each server replicates the one before it. */
+const CHAINS: [string, readonly ServerCommand[]][] = [
+  ['stock follows Skein', [SKEIN, STOCK]],
+  ['Skein follows stock', [STOCK, SKEIN]],
+  ['Skein follows Skein', [SKEIN, SKEIN]],
+  ['stock follows Skein, which follows stock', [STOCK, SKEIN, STOCK]],
+];
+
+/** The digest knows only whether a key has a deadline, not which. Skein's deadlines end at 2^53 ms (docs/guide/differences.md). */
+const DEADLINES = `local found = {}
+for _, db in ipairs(ARGV) do
+  redis.call('SELECT', db)
+  for _, key in ipairs(redis.call('KEYS', '*')) do
+    found[#found + 1] = db .. ' ' .. key .. ' ' .. math.min(redis.call('PEXPIRETIME', key), 2^53)
+  end
+end
+return found`;
+
+const servers = new ServerGroup();
+afterEach(() => servers.removeAll());
+
+async function startChain(commands: readonly ServerCommand[]): Promise<ServerProcess[]> {
+  const chain: ServerProcess[] = [];
+  for (const command of commands) {
+    // expired keys are removed soon, so a comparison need not wait long for that
+    const options = { 'enable-debug-command': 'yes', hz: 100 };
+    const server = await servers.start({ command, options, skeinOptions: { workers: 2, shards: 4 } });
+    if (chain.length > 0) {
+      const admin = await server.connect();
+      await admin.must('REPLICAOF', '127.0.0.1', chain[chain.length - 1].port);
+      await untilShown(admin, /master_link_status:up/);
+    }
+    chain.push(server);
+  }
+  return chain;
+}
+
+async function stateOf(client: RespClient) {
+  const [digest, ...lists] = await client.pipeline([
+    ['DEBUG', 'DIGEST'],
+    ['EVAL_RO', DEADLINES, 0, ...DATABASES],
+    ['FUNCTION', 'LIST', 'WITHCODE'],
+  ]);
+  expect(digest).toMatch(/^[0-9a-f]{40}$/);
+  const [deadlines, libraries] = lists.map((list) => (list as unknown[]).map(String).sort());
+  return { digest, deadlines, libraries };
+}
+
+/** The keys whose values differ, each with the commands of the round that name it. */
+async function differences(master: RespClient, replica: RespClient, sent: Words[][]): Promise<string> {
+  const ask = (...command: Words) => Promise.all([master.must(...command), replica.must(...command)]);
+  const lines: string[] = [];
+  for (const database of DATABASES) {
+    await ask('SELECT', database);
+    for (const key of new Set((await ask('KEYS', '*')).flat() as string[])) {
+      if (isDeepStrictEqual(...(await ask('DEBUG', 'DIGEST-VALUE', key)))) continue;
+      lines.push(`${key} in database ${database}:`, ...(await ask('DUMP', key)).map((dump) => JSON.stringify(dump)));
+      for (const [client, commands] of sent.entries())
+        for (const words of commands) if (words.includes(key)) lines.push(`client ${client}: ${JSON.stringify(words)}`);
+    }
+  }
+  return lines.map((line) => line.slice(0, 600)).join('\n');
+}
+
+/** Asks the master each time, too: its keys go on expiring. */
+async function expectSameState(master: RespClient, replica: RespClient, sent: Words[][]): Promise<void> {
+  const states = () => Promise.all([stateOf(master), stateOf(replica)]);
+  try {
+    await waitUntil('equal data', async () => isDeepStrictEqual(...(await states())), PATIENCE_MS / 2, 1);
+  } catch (error) {
+    const [expected, found] = await states();
+    expect(found, `${REPLAY}\n${await differences(master, replica, sent)}\n`).toEqual(expected);
+    throw error;
+  }
+}
+
+describeWith(['redis-server'], `replicas have the data of their master after ${COMMANDS} random commands`, () => {
+  test.each(CHAINS)('%s', async (_, commands) => {
+    const chain = await startChain(commands);
+    const clients = await Promise.all(Array.from({ length: CLIENTS }, () => chain[0].connect()));
+    const [master, ...replicas] = await Promise.all(chain.map((server) => server.connect()));
+    for (let count = 0; count < COMMANDS; ) {
+      const sent = fc.sample(commands[0] === STOCK ? STOCK_PIPELINE : PIPELINE, {
+        seed: SEED + count,
+        numRuns: CLIENTS,
+        unbiased: true,
+      });
+      await Promise.all(clients.map((client, at) => client.pipelineRaw(sent[at])));
+      count += sent.flat().length;
+      await master.must('SET', 'commands', count);
+      for (const replica of replicas) {
+        const hasAll = async () => (await replica.call('GET', 'commands')) === String(count);
+        await waitUntil(`the replica has all commands; ${REPLAY}`, hasAll, PATIENCE_MS, 1);
+        await expectSameState(master, replica, sent);
+      }
+      for (const replica of chain.slice(1)) expect(replica.log(), REPLAY).not.toContain('CRITICAL');
+    }
+    // another full sync would have repaired a difference
+    for (const server of chain.slice(0, -1)) expect(await infoNumber(server, 'sync_full'), REPLAY).toBe(1);
+  });
+});

@@ -1,0 +1,174 @@
+/** Which worker serves a connection, and what a connection keeps when it moves. */
+import { join } from 'node:path';
+import { afterEach, expect, test } from 'vitest';
+import { planted } from '../../support/planted-server.ts';
+import { type Command, RespClient } from '../../support/resp-client.ts';
+import { SKEIN } from '../../support/server-command.ts';
+import { type Options, ServerGroup, type ServerProcess, type StartOptions } from '../../support/server-process.ts';
+import { waitUntil } from '../../support/wait-until.ts';
+
+const servers = new ServerGroup();
+afterEach(() => servers.removeAll());
+
+/** `admin` uses the Unix socket, so it never moves. */
+async function start(options: Options = {}, other: Partial<StartOptions> = {}) {
+  const skeinOptions = { workers: 2, shards: 2, 'enable-debug-command': 'yes', unixsocket: 'admin.sock', ...options };
+  const server = await servers.start({ command: SKEIN, skeinOptions, ...other });
+  const admin = await RespClient.connect(join(server.folder, 'admin.sock'));
+  const info = async (field: string): Promise<number> =>
+    Number(new RegExp(`\\b${field}:([\\d.]+)`).exec(String(await admin.must('INFO')))![1]);
+  const reaches = (field: string, value: number): Promise<void> =>
+    waitUntil(`${field} is ${value}`, async () => (await info(field)) === value);
+  return { server, admin, info, reaches };
+}
+
+async function clientAfter(server: ServerProcess, ...commands: Command[]): Promise<RespClient> {
+  const client = await server.connect();
+  for (const command of [['PING'], ...commands]) await client.must(...command);
+  return client;
+}
+
+/** Each client repeats its commands until `done` has settled. */
+async function workUntil(done: Promise<void>, work: [RespClient, Command[]][]): Promise<void> {
+  let isDone = false;
+  const working = work.map(async ([client, commands]) => {
+    while (!isDone) await client.pipeline(commands);
+  });
+  await Promise.all([done.finally(() => (isDone = true)), ...working]);
+}
+
+test('a connection keeps its id, user, name, database, protocol and flags, and CLIENT KILL finds it', async () => {
+  const { server, admin, info, reaches } = await start();
+  await admin.must('ACL', 'SETUSER', 'ann', 'on', '>secret', '~a*', '+@all');
+  const hello = ['HELLO', 3, 'AUTH', 'ann', 'secret', 'SETNAME', 'mover'];
+  const client = await clientAfter(server, hello, ['SELECT', 5], ['CLIENT', 'NO-TOUCH', 'ON'], ['SET', 'a', 1]);
+  const state = async (): Promise<string> => {
+    const replies = await client.pipelineRaw([
+      ['CLIENT', 'INFO'],
+      ['CLIENT', 'GETNAME'],
+      ['MGET', 'a', 'a2'],
+      ['GET', 'b'],
+    ]);
+    return replies.join('').replace(/^=\d+| (fd|age|idle|cmd)=\S+/g, '');
+  };
+  const before = await state();
+  expect(before).toMatch(/user=ann.*NOPERM/s);
+  await admin.must('DEBUG', 'SHUFFLE-CLIENTS');
+  await reaches('connection_moves', 1);
+  expect(await state()).toBe(before);
+  expect([await info('worker0_clients'), await info('worker1_clients'), await info('fixed_clients')]).toEqual([
+    1, 1, 1,
+  ]);
+  expect(await admin.must('CLIENT', 'KILL', 'USER', 'ann')).toBe(1);
+  await client.closed;
+  await reaches('worker1_clients', 0);
+});
+
+test('a connection without a password is not authenticated by a move', async () => {
+  const { server, admin, reaches } = await start();
+  await admin.must('CONFIG', 'SET', 'requirepass', 'secret');
+  const client = await server.connect();
+  await client.call('PING');
+  await admin.must('DEBUG', 'SHUFFLE-CLIENTS');
+  await reaches('connection_moves', 1);
+  await expect(client.must('GET', 'a')).rejects.toThrow('NOAUTH');
+});
+
+test('a connection moves only when it is neutral', async () => {
+  const { server, admin, info, reaches } = await start();
+  const target = await clientAfter(server);
+  await clientAfter(server, ['CLIENT', 'TRACKING', 'ON', 'REDIRECT', Number(await target.must('CLIENT', 'ID'))]);
+  await clientAfter(server, ['SUBSCRIBE', 'news']);
+  await clientAfter(server, ['MONITOR']);
+  const queuing = await clientAfter(server, ['MULTI']);
+  const watching = await clientAfter(server, ['WATCH', 'a']);
+  const blocked = (await clientAfter(server)).call('BLPOP', 'list', 0);
+  const partial = await clientAfter(server);
+  partial.send('PING\r\n*1\r\n$4\r\nPI');
+  await partial.nextReply();
+  await reaches('blocked_clients', 1);
+  // one on each worker: when these have moved, the others have had their chance
+  const plain = [await clientAfter(server), await clientAfter(server)];
+  await admin.must('DEBUG', 'SHUFFLE-CLIENTS');
+  await reaches('connection_moves', 2);
+  for (const client of plain) await client.must('PING');
+  expect(await info('connection_moves')).toBe(2);
+  const endings = [
+    () => queuing.must('EXEC'),
+    () => watching.must('UNWATCH'),
+    () => admin.must('RPUSH', 'list', 'x'),
+    () => partial.send('NG\r\n'),
+  ];
+  for (const [i, end] of endings.entries()) {
+    await end();
+    await reaches('connection_moves', 3 + i);
+  }
+  expect([await blocked, String(await partial.nextReply())]).toEqual([['list', 'x'], '+PONG\r\n']);
+});
+
+test('clients that are killed, or that hang up, on their way leave nothing behind', async () => {
+  const { server, admin, reaches } = await start();
+  for (let round = 0; round < 20; round++) {
+    const clients = await Promise.all(Array.from({ length: 10 }, () => clientAfter(server)));
+    await admin.must('DEBUG', 'SHUFFLE-CLIENTS');
+    if (round % 2 === 0) expect(await admin.must('CLIENT', 'KILL', 'TYPE', 'normal')).toBe(10);
+    else for (const client of clients) client.close();
+    await Promise.all(clients.map((client) => client.closed));
+    await reaches('connected_clients', 1);
+  }
+  await reaches('worker0_clients', 1);
+  await reaches('worker1_clients', 0);
+});
+
+test('connections move to the owners of their keys', async () => {
+  const { server, admin, info, reaches } = await start({ 'connection-routing': 'slot', 'cross-shard': 'ring' });
+  // the first client is on worker 0, and key a in shard 1
+  const work: [RespClient, Command[]][] = [];
+  for (const key of ['a', 'b']) work.push([await clientAfter(server), new Array(32).fill(['INCR', key])]);
+  await work[0][0].must('INCR', 'a');
+  expect(await info('owner_commands_perc')).toBe(0);
+  const areAtHome = async (): Promise<boolean> => {
+    await admin.must('CONFIG', 'RESETSTAT');
+    for (const [client, commands] of work) await client.pipeline(commands);
+    return (await info('owner_commands_perc')) === 100;
+  };
+  // with pauses, because a busy worker would not take another connection
+  await waitUntil('both are at home', areAtHome, undefined, 50);
+  await reaches('worker1_clients', 1);
+});
+
+test('one worker serves a light load, and gathers the connections of the others', async () => {
+  const { server, admin, info, reaches } = await start({ 'connection-routing': 'slot' });
+  const clients = await Promise.all(Array.from({ length: 6 }, () => clientAfter(server)));
+  expect(await info('worker1_clients')).toBe(0);
+  await admin.must('DEBUG', 'SHUFFLE-CLIENTS');
+  await waitUntil('they have left', async () => (await info('connection_moves')) >= 6);
+  await waitUntil('they are back', async () => {
+    for (const client of clients) await client.must('PING');
+    return (await info('worker1_clients')) === 0;
+  });
+  await reaches('serving_workers', 1);
+});
+
+test('where Node.js cannot move connections, all workers serve', async () => {
+  const { server, admin, info } = await start(
+    { 'connection-routing': 'slot' },
+    { env: { SKEIN_SOCKETS: 'descriptor' } },
+  );
+  const clients = [await clientAfter(server), await clientAfter(server)];
+  await admin.must('DEBUG', 'SHUFFLE-CLIENTS');
+  for (const client of clients) await client.must('PING');
+  const fields = ['worker1_clients', 'fixed_clients', 'serving_workers', 'connection_moves'];
+  expect(await Promise.all(fields.map(info))).toEqual([1, 3, 2, 0]);
+});
+
+test('a busy worker gives connections to another one if a core is idle', async () => {
+  const idle = { file: 'src/env/idle-cores.ts', text: 'if (before === null) return 0;', replacement: 'return 4;' };
+  const { server, info } = await start({ 'connection-routing': 'slot' }, planted([idle]));
+  const clients = await Promise.all(Array.from({ length: 4 }, () => clientAfter(server)));
+  expect(await info('worker1_clients')).toBe(0);
+  await workUntil(
+    waitUntil('worker 1 serves', async () => (await info('worker1_clients')) > 0),
+    clients.map((client) => [client, new Array(20).fill(['DEBUG', 'SLEEP', 0.005])]),
+  );
+});

@@ -1,0 +1,35 @@
+/** Arguments that would not fit into a string or a small heap. The server answers, and lives. */
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import type { RespClient } from '../../support/resp-client.ts';
+import { SKEIN } from '../../support/server-command.ts';
+import { ServerGroup, type ServerProcess } from '../../support/server-process.ts';
+
+const servers = new ServerGroup();
+/** As a string this is more than the heap. HUGE_ARGUMENT_MIB=512 is beyond V8's longest string. */
+const HUGE = Buffer.alloc(Number(process.env['HUGE_ARGUMENT_MIB'] ?? 100) << 20, 'X');
+let server: ServerProcess;
+let admin: RespClient;
+
+beforeAll(async () => {
+  const nodeOptions = ['--max-old-space-size=96'];
+  server = await servers.start({ command: SKEIN, nodeOptions, skeinOptions: { workers: 1, shards: 1 } });
+  admin = await server.connect();
+});
+afterAll(() => servers.removeAll());
+
+test('a user without rights gets an error for a huge option of HELLO', async () => {
+  await admin.must('ACL', 'SETUSER', 'nobody', 'on', 'nopass');
+  const client = await server.connect();
+  await client.must('AUTH', 'nobody', 'any');
+  expect(String(await client.callRaw(['HELLO', 3, HUGE]))).toMatch(/^-ERR argument is too long/);
+  expect(await admin.call('PING')).toBe('PONG');
+});
+
+test('MONITOR shows a long value, and leaves out a command that is too long for its log', async () => {
+  const monitor = await server.connect();
+  await monitor.must('MONITOR');
+  await admin.must('SET', 'huge', HUGE);
+  await admin.must('SET', 'long', Buffer.alloc(1 << 18, 1));
+  const line = String(await monitor.nextReply());
+  expect(line.slice(line.indexOf('"')) === `"SET" "long" "${'\\x01'.repeat(1 << 18)}"\r\n`).toBe(true);
+});

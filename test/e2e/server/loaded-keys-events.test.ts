@@ -1,0 +1,45 @@
+/** Keys that are loaded are not new: nobody is told of them. */
+import { afterEach, expect, test } from 'vitest';
+import { frame } from '../../support/resp-client.ts';
+import { serverUnderTest } from '../../support/server-command.ts';
+import { ServerGroup, type ServerProcess } from '../../support/server-process.ts';
+import { waitUntil } from '../../support/wait-until.ts';
+import { describeSkein } from '../crash/data-files.ts';
+
+const servers = new ServerGroup();
+afterEach(() => servers.removeAll());
+const OPTIONS = { appendonly: 'yes', 'notify-keyspace-events': 'EAn', 'enable-debug-command': 'yes' };
+
+/** The events of one SET of a new key, with all that came before it. */
+async function eventsOfOneSet(server: ServerProcess, key: string): Promise<string[]> {
+  const listener = await server.connect(3);
+  // answered by a push
+  listener.send(frame(['PSUBSCRIBE', '__keyevent@*']));
+  await waitUntil('the subscription', () => listener.pushes.length === 1);
+  const client = await server.connect();
+  await client.must('SET', key, 'v');
+  const events = () =>
+    listener.pushes.filter(({ items }) => items[0] === 'pmessage').map(({ items }) => items.slice(2).join(' '));
+  await waitUntil('the event of SET', () => events().some((event) => event.includes(':set')));
+  client.close();
+  listener.close();
+  return events();
+}
+
+describeSkein('events of new keys', () => {
+  test('after DEBUG RELOAD and after a start only of keys that are set from then on', async () => {
+    const server = await servers.start({
+      command: serverUnderTest(),
+      options: OPTIONS,
+      skeinOptions: { workers: 1, shards: 1 },
+    });
+    const client = await server.connect();
+    for (const key of ['a', 'b', 'c']) await client.must('SET', key, 'v');
+    await client.must('DEBUG', 'RELOAD');
+    const expected = (key: string) => ['new', 'set'].map((name) => `__keyevent@0__:${name} ${key}`);
+    expect(await eventsOfOneSet(server, 'd')).toEqual(expected('d'));
+    await server.kill();
+    const again = servers.add(await server.restart());
+    expect(await eventsOfOneSet(again, 'e')).toEqual(expected('e'));
+  });
+});

@@ -1,0 +1,94 @@
+/** What other users of the machine can see of a server, or do to it. */
+import { spawn } from 'node:child_process';
+import { chmodSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { RespClient } from '../../support/resp-client.ts';
+import { PROJECT_FOLDER, SKEIN, serverUnderTest } from '../../support/server-command.ts';
+import { freePort, ServerGroup, type ServerProcess } from '../../support/server-process.ts';
+import { waitUntil } from '../../support/wait-until.ts';
+
+/** test/support/node-versions.ts names a Skein on another version of Node.js. */
+const command = serverUnderTest().kind === 'skein' ? serverUnderTest() : SKEIN;
+const servers = new ServerGroup();
+const folder = mkdtempSync(join(tmpdir(), 'skein-test-'));
+const modeOf = (name: string): number => statSync(join(folder, name)).mode & 0o777;
+const commandLineOf = (pid: number): string => readFileSync(`/proc/${pid}/cmdline`, 'latin1');
+let server: ServerProcess;
+let client: RespClient;
+
+beforeAll(async () => {
+  writeFileSync(join(folder, 'users.acl'), 'user default on >hunter1 ~* &* +@all\n');
+  const options = {
+    ...{ requirepass: 'hunter1', MASTERAUTH: 'hunter2', 'tls-key-file-pass': 'hunter3', aclfile: 'users.acl' },
+    ...{
+      unixsocket: join(folder, 'socket'),
+      unixsocketperm: 600,
+      'cluster-enabled': 'yes',
+      'cluster-port': await freePort(),
+    },
+  };
+  const skeinOptions = { workers: 1, shards: 1 };
+  server = await servers.start({ command, folder, config: '', options, skeinOptions, startsOver: true });
+  client = await RespClient.connect(join(folder, 'socket'));
+  await client.must('AUTH', 'hunter1');
+});
+afterAll(async () => {
+  await servers.removeAll();
+  rmSync(folder, { recursive: true });
+});
+
+test.runIf(process.platform === 'linux')(
+  'the command lines of the server and of its client show no password',
+  async () => {
+    expect(commandLineOf(server.pid)).toContain(`--port ${server.port}`);
+    expect(commandLineOf(server.pid)).not.toContain('hunter');
+    const args = ['src/main.ts', 'cli', '-p', String(server.port), '-a', 'hunter1', 'SUBSCRIBE', 'news'];
+    const cli = spawn(process.execPath, args, { cwd: PROJECT_FOLDER, stdio: 'ignore' });
+    try {
+      await waitUntil('the client', async () => String(await client.call('PUBSUB', 'CHANNELS')) === 'news');
+      expect(commandLineOf(cli.pid!)).not.toContain('hunter');
+    } finally {
+      cli.kill('SIGKILL');
+    }
+  },
+);
+
+test.each([
+  ['server.conf', ['CONFIG', 'REWRITE']],
+  ['users.acl', ['ACL', 'SAVE']],
+  ['dump.rdb', ['SAVE']],
+  ['nodes.conf', ['CLUSTER', 'SAVECONFIG']],
+])('%s keeps its mode when %j replaces it', async (name, command) => {
+  await client.must(...command);
+  for (const mode of [0o600, 0o640]) {
+    chmodSync(join(folder, name), mode);
+    await client.must(...command);
+    expect(modeOf(name)).toBe(mode);
+  }
+});
+
+test('a Raft member takes the rights of other users from the identity file of an earlier version', async () => {
+  const member = await servers.start({
+    command,
+    skeinOptions: { workers: 1, shards: 1, raft: 'yes', 'raft-port': await freePort() },
+  });
+  const path = join(member.folder, 'raft', 'identity');
+  await member.kill();
+  chmodSync(path, 0o644);
+  servers.add(await member.restart());
+  expect(statSync(path).mode & 0o777).toBe(0o600);
+});
+
+test('the log warns that passwords do not protect the cluster bus', async () => {
+  await waitUntil('the warning', () => /cluster bus .* has no authentication/.test(server.log()));
+});
+
+test('SIGUSR1 opens no debugger', async () => {
+  server.signal('SIGUSR1');
+  // The main thread has handled the signal when it has answered a later command.
+  for (let i = 0; i < 3; i++) await client.must('SAVE');
+  await server.stop();
+  expect(server.log()).not.toMatch(/debugger|inspector/i);
+});

@@ -1,0 +1,73 @@
+/** Scripts that use up stack or memory end with an error, and the server goes on. */
+import { afterEach, expect, test } from 'vitest';
+import { serverUnderTest } from '../../support/server-command.ts';
+import { ServerGroup } from '../../support/server-process.ts';
+import { describeSkein } from '../crash/data-files.ts';
+
+const servers = new ServerGroup();
+afterEach(() => servers.removeAll());
+
+/** Most of the stack goes to long lists of arguments, so that the small calls after them end it inside of a command. */
+const FULL_STACK = `
+local values = {} for i = 1, 7100 do values[i] = i end
+local function small(n) redis.call('HSET', 'h' .. n % 7, n, n) small(n + 1) return 1 end
+local function large(n, ...) if n == 0 then small(1) return 1 end large(n - 1, ...) return 1 end
+large(576, unpack(values, 1, ARGV[1]))`;
+/** Few calls with very long lists fill the stack. Then each try of a command has a little more room than the one before. */
+const FULL_STACK_OF_FEW_CALLS = `
+local values = {} for i = 1, 5000 do values[i] = i end
+local function long(n) if n == 0 then return end return ${'1, '.repeat(200)}long(n - 1) end
+local written, errors = 0, {}
+local function write() redis.call('HSET', 'h', written, 1) written = written + 1 end
+local function tries()
+  for count = 5000, 1, -10 do
+    local ok, text = pcall(write, unpack(values, 1, count))
+    if not ok and not text:find('stack overflow') then errors[#errors + 1] = text end
+  end
+end
+local function fine(...) if not pcall(fine, ...) then tries() end end
+local function coarse(...) if not pcall(coarse, ...) then fine(unpack(values)) end end
+coarse(long(200))
+return {written, errors}`;
+/** JavaScript copies a repeated string only when it is read. */
+const FULL_HEAP = `
+local texts = {} for i = 1, 12 do texts[i] = ('x'):rep(5e8) end
+for i = 1, 12 do texts[i]:byte(-1) end`;
+
+describeSkein('limits of scripts', () => {
+  test('a full stack leaves no command half done', async () => {
+    const client = await (await servers.start({ command: serverUnderTest() })).connect();
+    for (let count = 7000; count < 7005; count++) {
+      const reply = await client.call('EVAL', FULL_STACK, '0', `${count}`);
+      expect(reply).toMatchObject({ message: expect.stringContaining('stack overflow') });
+    }
+    expect(await client.call('PING')).toBe('PONG');
+  });
+
+  test('nor does a stack that few calls have filled', async () => {
+    const client = await (await servers.start({ command: serverUnderTest() })).connect();
+    const reply = await client.call('EVAL', FULL_STACK_OF_FEW_CALLS, '0');
+    const written = await client.must('HLEN', 'h');
+    // a look at the clock ends the script if it finds the stack full
+    expect([[written, []], 'ERR stack overflow']).toContainEqual(
+      Array.isArray(reply) ? reply : (reply as { message: string }).message.replace(/ script: .*/, ''),
+    );
+  });
+
+  test('a full heap ends the script', async () => {
+    const client = await (await servers.start({ command: serverUnderTest() })).connect();
+    expect(await client.call('EVAL', FULL_HEAP, '0')).toMatchObject({
+      message: expect.stringContaining('not enough memory'),
+    });
+    expect(await client.call('EVAL', 'return 1', '0')).toBe(1);
+  });
+
+  test('functions do not see the arguments of scripts', async () => {
+    const client = await (await servers.start({ command: serverUnderTest() })).connect();
+    await client.must('FUNCTION', 'LOAD', "#!lua name=l\nredis.register_function('f', function() return KEYS end)");
+    await client.must('EVAL', 'return 1', '1', 'secret');
+    expect(await client.call('FCALL', 'f', '0')).toMatchObject({
+      message: expect.stringContaining("global variable 'KEYS'"),
+    });
+  });
+});

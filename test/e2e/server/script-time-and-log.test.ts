@@ -1,0 +1,66 @@
+/** What scripts see of the clock, and what they and their libraries write to the log. */
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterEach, expect, test } from 'vitest';
+import { serverUnderTest } from '../../support/server-command.ts';
+import { ServerGroup } from '../../support/server-process.ts';
+import { waitUntil } from '../../support/wait-until.ts';
+import { describeSkein } from '../crash/data-files.ts';
+
+const servers = new ServerGroup();
+afterEach(() => servers.removeAll());
+
+const TWO_TIMES = "local before = redis.call('TIME') for i = 1, 1e6 do end return {before, redis.call('TIME')}";
+
+describeSkein('time and log of scripts', () => {
+  test('TIME stands still in a script and in EXEC, and moves between them', async () => {
+    const client = await (await servers.start({ command: serverUnderTest() })).connect();
+    const [first, second] = (await client.must('EVAL', TWO_TIMES, '0')) as unknown[];
+    expect(second).toEqual(first);
+    expect(((await client.must('EVAL', TWO_TIMES, '0')) as unknown[])[0]).not.toEqual(first);
+    await client.must('MULTI');
+    await client.must('TIME');
+    await client.must('EVAL', TWO_TIMES, '0');
+    const [outer, inner] = (await client.must('EXEC')) as unknown[];
+    expect(inner).toEqual([outer, outer]);
+    expect(outer).not.toEqual(first);
+    expect(await client.must('TIME')).not.toEqual(outer);
+  });
+
+  test('redis.log obeys loglevel, and cuts long lines', async () => {
+    const server = await servers.start({ command: serverUnderTest() });
+    const client = await server.connect();
+    const logged = async (word: string): Promise<string[]> => {
+      await client.must('EVAL', 'for level = 0, 3 do redis.log(level, ARGV[1], level) end', '0', word);
+      await waitUntil('the warning', () => server.log().includes(`${word} 3`));
+      return server.log().match(new RegExp(`. ${word} \\d`, 'g')) ?? [];
+    };
+    expect(await logged('first')).toEqual(['* first 2', '# first 3']);
+    await client.must('CONFIG', 'SET', 'loglevel', 'warning');
+    expect(await logged('second')).toEqual(['# second 3']);
+    await client.must('CONFIG', 'SET', 'loglevel', 'debug');
+    expect(await logged('third')).toEqual(['. third 0', '- third 1', '* third 2', '# third 3']);
+    await client.must('EVAL', "redis.log(3, ('y'):rep(1e6))", '0');
+    await waitUntil('the long line', () => server.log().includes(`# ${'y'.repeat(1023)}\n`));
+  });
+
+  test('a library that fails at the start is logged, named, and saved again', async () => {
+    const options = { rdbchecksum: 'no', rdbcompression: 'no' };
+    const first = await servers.start({ command: serverUnderTest(), options });
+    const writer = await first.connect();
+    await writer.must('FUNCTION', 'LOAD', "#!lua name=broken\nredis.register_function('f', function() end)");
+    await writer.must('SAVE');
+    await first.kill();
+    const path = join(first.folder, 'dump.rdb');
+    const file = Buffer.from(readFileSync(path, 'latin1').replace('redis.register', 'redos.register'), 'latin1');
+    // a checksum of zero is not checked
+    writeFileSync(path, file.fill(0, file.length - 8));
+    const server = await servers.start({ command: serverUnderTest(), options, folder: first.folder });
+    await waitUntil('the warning', () => server.log().includes("The function library 'broken' could not be loaded"));
+    const client = await server.connect();
+    expect(await client.call('FCALL', 'f', '0')).toMatchObject({ message: expect.stringMatching(/'broken'.*redos/) });
+    expect(((await client.must('FUNCTION', 'LIST')) as unknown[][])[0].map(String)).toContain('load_error');
+    await client.must('SAVE');
+    expect(readFileSync(path, 'latin1')).toContain('redos.register');
+  });
+});

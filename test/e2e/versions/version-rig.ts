@@ -1,0 +1,86 @@
+/** Two workers in this thread, with clients whose calls wait for their replies. The clock moves only when a test moves it. */
+
+import { setHistoryRules } from '../../../src/engine/api/history-rules.ts';
+import { ShardMaintenance } from '../../../src/engine/dispatch/shard-maintenance.ts';
+import { decodeReply, type Reply } from '../../support/reply-reader.ts';
+import { type RigClient, type RigWorker, WorkerRig } from '../../unit/engine/dispatch/worker-rig.ts';
+import { dice } from '../checkers/concurrent-clients.ts';
+
+const MOST_TURNS = 100_000;
+
+export class Caller {
+  readonly worker: RigWorker;
+  readonly client: RigClient;
+
+  constructor(worker: RigWorker) {
+    this.worker = worker;
+    this.client = worker.connect();
+  }
+
+  raw(words: readonly (string | number)[]): Buffer {
+    this.worker.send(this.client, ...words);
+    return this.nextReply();
+  }
+
+  nextReply(): Buffer {
+    const { worker, client } = this;
+    for (let turns = 0; client.replies.length === 0; turns++) {
+      if (turns === MOST_TURNS) throw new Error('no reply');
+      worker.server.cleanup.work();
+      worker.dispatcher.poll();
+    }
+    return Buffer.from(client.replies.pop()!, 'latin1');
+  }
+
+  call(...words: (string | number)[]): Reply {
+    return decodeReply(this.raw(words));
+  }
+
+  /** Commands, separated by semicolons. Returns the last reply. */
+  line(text: string): Reply {
+    return text
+      .split('; ')
+      .map((command) => this.call(...command.split(' ')))
+      .at(-1)!;
+  }
+}
+
+export class VersionRig extends WorkerRig {
+  private callers = 0;
+  private readonly roll = dice(1);
+
+  constructor() {
+    super({ workers: 2, shards: 3 });
+  }
+
+  /** The low bits of the rig's own numbers repeat so soon that SRANDMEMBER would never draw some members. */
+  override random32(): number {
+    return this.roll(2 ** 32);
+  }
+
+  caller(): Caller {
+    return new Caller(this.workers[this.callers++ % 2]);
+  }
+
+  keepHistory(rules: string): void {
+    setHistoryRules(this.outside.process, rules, this.nowMs);
+  }
+
+  /** Does the periodic work of the workers until none is left. */
+  settle(): void {
+    for (const { server, executor, access, reply } of this.workers) {
+      const { ctx } = executor;
+      const maintenance = new ShardMaintenance({
+        ...{ ...access, ctx, time: executor.time, args: ctx.args, reply, steadyMs: this.steadyMs },
+        owns: () => true,
+        isAbandoned: () => false,
+      });
+      while (maintenance.tick(this.nowMs));
+      server.pasts.sweep();
+      while (!server.cleanup.isDone) server.cleanup.work();
+    }
+  }
+}
+
+/** For `toMatchObject`. */
+export const failure = (start: string) => ({ message: { asymmetricMatch: (text: string) => text?.startsWith(start) } });

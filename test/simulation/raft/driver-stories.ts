@@ -1,0 +1,501 @@
+/** Stories for the driver that chance seldom tells. Each begins with three calm nodes, of which node 1 leads, and ends with equal data. */
+import assert from 'node:assert/strict';
+import type { NodeId } from '../../../src/features/raft/core/raft-types.ts';
+import type { Region } from '../../../src/features/raft/region.ts';
+import type { Done } from '../../../src/features/raft/region-ports.ts';
+import { CALM } from './conditions.ts';
+import { SimulatedGroup } from './simulated-group.ts';
+import { type NodeParts, type ReadMode, type Reply, type Request, TIMING } from './simulation-parts.ts';
+import { VirtualTime } from './virtual-time.ts';
+
+type Outcome = number | 'refused' | 'unknown';
+
+const outcomeOf = (reply: Reply): Outcome => (typeof reply === 'object' ? reply.value : reply);
+const set = (key: number, value: number): Request => ({ kind: 'set', key, value });
+const get = (key: number, mode: ReadMode = 'index'): Request => ({ kind: 'get', key, mode });
+const incr = (sequence: number): Request => ({ kind: 'incr', key: 0, session: 1, sequence });
+
+class StoryGroup extends SimulatedGroup {
+  region(id: NodeId, number = 0): Region {
+    return this.node(id).regions.get(number)!;
+  }
+
+  /** Begins something at a node. The returned function waits for its result. */
+  begin<T>(id: NodeId, action: (done: (result: T) => void) => void): () => T {
+    const results: T[] = [];
+    this.node(id).run(() => action((result) => results.push(result)));
+    return () => {
+      this.until(`an answer of node ${id}`, () => results.length > 0);
+      return results[0];
+    };
+  }
+
+  send(id: NodeId, request: Request): () => Outcome {
+    return this.begin(id, (done) => this.node(id).database.execute(request, (reply) => done(outcomeOf(reply))));
+  }
+
+  ask(id: NodeId, request: Request): Outcome {
+    return this.send(id, request)();
+  }
+
+  /** Returns the message of the error, or 'ok'. */
+  order(id: NodeId, action: (region: Region, done: Done) => void): string {
+    return this.begin<Error | null>(id, (done) => action(this.region(id), done))()?.message ?? 'ok';
+  }
+
+  takeOver(id: NodeId): void {
+    assert.equal(
+      this.order(id, (region, done) => region.takeOver(done)),
+      'ok',
+    );
+  }
+
+  saveSnapshot(id: NodeId): void {
+    assert.equal(
+      this.order(id, (region, done) => region.saveSnapshot(done)),
+      'ok',
+    );
+  }
+
+  /** Node 1 writes `value` to key 0, in a round that no node can apply. */
+  writeBadRound(value: number): void {
+    const index = this.region(1).core.log.lastIndex + 1;
+    this.isBadRound = (round) => round.index === index;
+    assert.equal(this.ask(1, set(0, value)), value);
+  }
+
+  untilDiscarded(...ids: NodeId[]): void {
+    this.until(`nodes ${ids} to discard their data`, () => ids.every((id) => this.region(id).status.failure !== null));
+  }
+
+  /** No snapshot of node 1 arrives until the returned function is called. */
+  holdSnapshots(): () => void {
+    const { peers } = this.region(1);
+    const { sendSnapshot } = peers;
+    peers.sendSnapshot = (_offer, _path, done) => done(new Error('held'));
+    return () => {
+      peers.sendSnapshot = sendSnapshot;
+    };
+  }
+
+  successor(region = 0): NodeId {
+    this.until('another leader than node 1', () => (this.leader(region)?.id ?? 1) !== 1);
+    return this.leader(region)!.id;
+  }
+
+  /** Node 1 gets a write in each of the next milliseconds. */
+  keepWriting(count: number): Outcome[] {
+    const outcomes: Outcome[] = [];
+    const node = this.node(1);
+    for (let i = 0; i < count; i++)
+      node.after(i, () => node.database.execute(set(i, i), (reply) => outcomes.push(outcomeOf(reply))));
+    return outcomes;
+  }
+
+  assertNoneInDoubt(outcomes: Outcome[], count: number): void {
+    this.until('all answers', () => outcomes.length === count);
+    assert.ok(outcomes.includes(0) && outcomes.includes('refused'), 'the writes have missed the change');
+    assert.ok(!outcomes.includes('unknown'), 'a write is in doubt');
+    assert.equal(this.countNotes('loaded again'), 0);
+  }
+}
+
+export const STORIES = {
+  'a snapshot with uncommitted writes never counts'(group) {
+    group.ask(1, set(0, 1));
+    group.network.isolate(1);
+    group.send(1, set(0, 2));
+    const saved = group.begin(1, (done) => group.region(1).saveSnapshot(done));
+    group.ask(group.successor(), set(1, 3));
+    group.network.heal();
+    saved();
+    group.restart(1);
+    group.takeOver(1);
+    assert.equal(group.ask(1, get(0)), 1, 'a write that was never committed came back');
+  },
+
+  'a deposed leader shows nothing of its uncommitted writes'(group) {
+    group.ask(1, set(0, 1));
+    group.network.isolate(1);
+    const [write, read, otherRead] = [set(0, 2), get(0, 'lease'), get(4, 'lease')].map((one) => group.send(1, one));
+    assert.equal(write(), 'unknown', 'a write was answered without a majority');
+    assert.equal(read(), 'refused', 'a read showed an uncommitted write');
+    assert.equal(otherRead(), 0);
+    group.successor();
+    group.network.heal();
+    group.takeOver(1);
+    assert.equal(group.ask(1, get(0)), 1, 'memory kept an uncommitted write');
+  },
+
+  'a leader that wakes from a pause has no lease'(group) {
+    const old = group.node(1);
+    group.ask(1, set(0, 1));
+    group.network.isolate(1);
+    old.pausedUntilMs = group.time.nowMs + 10 * TIMING.electionMs;
+    group.ask(group.successor(), set(0, 2));
+    // the read comes before the driver's next tick
+    old.pausedUntilMs = 0;
+    assert.equal(group.ask(1, get(0, 'lease')), 'refused', 'a stale read');
+    group.network.heal();
+  },
+
+  'one follower can ask for more regions'(group) {
+    group.node(3).wantedRegions = () => 4;
+    group.until('four regions', () => [0, 1, 2, 3].every((region) => group.leader(region)));
+    group.wantedRegions = 4;
+  },
+
+  'a removed node does not keep a region'(group) {
+    group.conditions.gathersLeaders = false;
+    group.join();
+    group.join();
+    group.until('five members', () => group.members().length === 5);
+    group.wantedRegions = 2;
+    group.until('node 2 to lead region 1', () => group.leader(1)?.id === 2);
+    group.converge();
+    // node 2 never hears of its removal, and the node that should lead next is down
+    group.node(3).crash();
+    group.network.cut(1, 2, 4 * TIMING.electionMs);
+    assert.equal(
+      group.order(1, (region, done) => region.removeMember(2, done)),
+      'ok',
+    );
+    group.until('region 1 to follow', () => group.region(1, 1).status.members.nodes.length === 4);
+    group.restart(3);
+  },
+
+  'a token of a new region does not pass at a node that lacks the split'(group) {
+    group.network.isolate(3);
+    group.wantedRegions = 2;
+    group.until('a write', () => group.leader(1)?.id === 1 && group.ask(1, set(3, 7)) === 7);
+    const read: Request = { kind: 'get', key: 3, mode: { region: 1, index: group.region(1, 1).status.committed } };
+    assert.equal(group.ask(3, read), 'refused');
+    group.network.heal();
+    group.converge();
+    assert.equal(group.ask(3, read), 7);
+  },
+
+  // the invariants compare each election with the leases of the others
+  'a lease on a slow clock ends before fast clocks elect'(group) {
+    group.conditions.latencyMs = 0.1;
+    for (const node of group.nodes) node.setClockRate(node.id === 1 ? 1 - TIMING.drift : 1 + TIMING.drift);
+    for (let i = 0; i < 200; i++) {
+      group.ask(1, get(0));
+      group.network.isolate(1);
+      group.successor();
+      group.network.heal();
+      group.converge();
+      group.takeOver(1);
+    }
+  },
+
+  'a session outlives its leader'(group) {
+    assert.deepEqual([group.ask(1, incr(1)), group.ask(1, incr(2))], [1, 2]);
+    assert.equal(group.ask(1, incr(1)), 'refused', 'a late request ran again');
+    group.takeOver(2);
+    assert.equal(group.ask(2, incr(2)), 2, 'the next leader does not know the session');
+    assert.equal(group.ask(2, get(0)), 2);
+  },
+
+  'a node that loads keeps acknowledging'(group) {
+    group.node(3).crash();
+    group.conditions.workMs = 2000;
+    group.restart(2);
+    assert.equal(group.ask(1, set(0, 1)), 1);
+    assert.equal(group.region(2).status.applied, 0);
+    group.conditions.workMs = CALM.workMs;
+    group.restart(3);
+  },
+
+  'a node that loads leaves the election to others'(group) {
+    for (let i = 0; i < 10; i++) {
+      group.conditions.workMs = 3000;
+      group.restart(2);
+      group.time.pass(5);
+      group.conditions.workMs = CALM.workMs;
+      group.node(1).crash();
+      assert.equal(group.successor(), 3);
+      group.restart(1);
+      group.converge();
+      group.takeOver(1);
+      group.converge();
+    }
+  },
+
+  'a node that loads gets the snapshot only a few times'(group) {
+    group.node(3).crash();
+    group.ask(1, set(0, 1));
+    group.saveSnapshot(1);
+    group.until('node 2 to rest', () => group.region(2).status.applied === group.region(1).status.lastIndex);
+    group.conditions.workMs = 1e9;
+    group.restart(3);
+    group.time.pass(40 * TIMING.electionMs);
+    assert.equal(group.countNotes('sends the snapshot'), 5);
+    group.conditions.workMs = CALM.workMs;
+    group.restart(3);
+  },
+
+  'a leader whose disk hangs hands over'(group) {
+    group.conditions.syncMs = 1e9;
+    group.conditions.latencyMs = 20;
+    const write = group.send(1, set(0, 1));
+    group.time.pass(8);
+    Object.assign(group.conditions, CALM);
+    assert.equal(write(), 1);
+    group.successor();
+    group.restart(1);
+  },
+
+  'a hand-over leaves no write in doubt'(group) {
+    const outcomes = group.keepWriting(300);
+    group.takeOver(2);
+    group.assertNoneInDoubt(outcomes, 300);
+  },
+
+  'a hand-over to a lost node ends, and writes go on'(group) {
+    group.network.isolate(2);
+    assert.match(
+      group.order(1, (region, done) => region.handOver(2, done)),
+      /in time/,
+    );
+    group.until('writes', () => group.ask(1, set(0, 1)) === 1);
+    group.network.heal();
+  },
+
+  'the removal of the leader leaves no write in doubt'(group) {
+    const outcomes = group.keepWriting(100);
+    assert.equal(
+      group.order(1, (region, done) => region.removeMember(1, done)),
+      'ok',
+    );
+    group.assertNoneInDoubt(outcomes, 100);
+    group.successor();
+    assert.equal(group.members().length, 2);
+  },
+
+  'a removal that would stop the group is refused'(group) {
+    const remove = (id: NodeId) => group.order(1, (region, done) => region.removeMember(id, done));
+    group.node(3).crash();
+    group.time.pass(2 * TIMING.electionMs);
+    assert.match(remove(2), /too few/);
+    assert.match(remove(9), /not a member/);
+    assert.deepEqual([remove(3), remove(2)], ['ok', 'ok']);
+    assert.match(remove(1), /last voter/);
+  },
+
+  'a leader with a full disk hands over, and returns when there is space'(group) {
+    group.node(1).disk.state = 'full';
+    const outcomes = group.keepWriting(100);
+    group.successor();
+    group.assertNoneInDoubt(outcomes, 100);
+    group.node(1).disk.state = 'ok';
+  },
+
+  'a failed disk stays failed until the restart'(group) {
+    group.node(2).disk.state = 'failed';
+    group.ask(1, set(0, 1));
+    group.node(2).disk.state = 'ok';
+    group.time.pass(5 * TIMING.electionMs);
+    group.node(3).crash();
+    assert.equal(group.ask(1, set(0, 2)), 'unknown');
+    group.restart(2);
+    group.restart(3);
+  },
+
+  'writes share rounds, and memory keeps few rounds for a lost follower'(group) {
+    const { log } = group.region(1).core;
+    group.node(3).crash();
+    group.conditions.syncMs = 4;
+    const outcomes = group.keepWriting(1500);
+    group.until('all answers', () => outcomes.length === 1500);
+    assert.ok(log.lastIndex < 750 && log.recentBytes <= 4 * CALM.batchBytes);
+    group.restart(3);
+  },
+
+  'a split sends no data and leaves no write in doubt'(group) {
+    group.saveSnapshot(1);
+    const outcomes = group.keepWriting(300);
+    group.conditions.gathersLeaders = false;
+    group.wantedRegions = 4;
+    group.assertNoneInDoubt(outcomes, 300);
+    const leaders = () => [0, 1, 2, 3].map((region) => group.leader(region)?.id).join();
+    group.until('the leaders to spread', () => leaders() === '1,2,3,1');
+    group.conditions.gathersLeaders = true;
+    group.until('the leaders to gather', () => leaders() === '1,1,1,1');
+    assert.equal(group.countNotes('sends the snapshot'), 0);
+  },
+
+  'a snapshot tells a node of the splits that it has missed'(group) {
+    group.node(3).crash();
+    for (const key of [0, 1, 2, 3]) group.ask(1, set(key, 7));
+    group.wantedRegions = 4;
+    group.until('four regions', () => [0, 1, 2, 3].every((region) => group.leader(region)));
+    group.saveSnapshot(1);
+    group.restart(3);
+    group.join();
+    group.until('two installations', () => group.countNotes('installed') === 2);
+  },
+
+  'a disk that has no space for a missed split does not end the node'(group) {
+    group.node(3).crash();
+    group.wantedRegions = 2;
+    group.until('two regions', () => group.leader(1) !== undefined);
+    group.saveSnapshot(1);
+    group.restart(3);
+    const region = group.region(3);
+    const receive = region.receiveSnapshot.bind(region);
+    region.receiveSnapshot = (offer, path) => {
+      region.receiveSnapshot = receive;
+      group.node(3).disk.state = 'full';
+      receive(offer, path);
+    };
+    group.until('the full disk', () => group.countNotes('the disk is full') > 0);
+    group.node(3).disk.state = 'ok';
+  },
+
+  'transfers that keep failing do not keep the log from being shortened'(group) {
+    group.saveSnapshot(1);
+    const { peers, status } = group.region(1);
+    const { sendSnapshot } = peers;
+    const { snapshotIndex } = status;
+    peers.sendSnapshot = (_offer, _path, done) =>
+      group.node(1).after(3 * TIMING.electionMs, () => done(new Error('no space')));
+    for (let i = 0; i < 2; i++) {
+      group.join();
+      group.time.pass(2 * TIMING.electionMs);
+    }
+    group.conditions.snapshotAfterBytes = 1;
+    group.until('the next snapshot', () => status.snapshotIndex > snapshotIndex);
+    peers.sendSnapshot = sendSnapshot;
+  },
+
+  'a new region outlives the only node that has made it'(group) {
+    group.ask(1, set(3, 7));
+    group.converge();
+    group.network.isolate(3);
+    group.network.silenced.add(1);
+    group.wantedRegions = 2;
+    // node 2 stores the split, but does not hear of its commit
+    const { log } = group.region(2).core;
+    for (const before = log.lastIndex; log.lastIndex === before; ) group.time.pass(0.1);
+    group.network.cut(1, 2);
+    group.until('the split', () => group.region(1, 1) !== undefined);
+    group.node(2).crash();
+    // a snapshot of region 0 would now replace the logs of nodes 2 and 3, and lacks the key
+    group.begin(1, (done) => group.region(1).saveSnapshot(done));
+    group.time.pass(50);
+    group.network.heal();
+    group.network.silenced.add(1);
+    group.until('a write', () => group.ask(1, set(0, 1)) === 1);
+    group.begin(1, (done) => group.region(1).saveSnapshot(done));
+    group.time.pass(50);
+    group.restart(2);
+    group.until('node 2 to learn of the split', () => group.region(2, 1) !== undefined);
+    group.node(1).crash();
+    group.network.heal();
+    group.until('the key', () => group.ask(group.successor(1), get(3)) === 7);
+    group.restart(1);
+  },
+
+  'followers that cannot apply a round go on storing, serve nothing, and are repaired'(group) {
+    const release = group.holdSnapshots();
+    const { term } = group.region(1).core;
+    group.writeBadRound(5);
+    group.untilDiscarded(2, 3);
+    group.until('the snapshot', () => group.region(1).status.snapshotIndex > 0);
+    assert.equal(group.ask(1, set(1, 6)), 6);
+    assert.equal(group.ask(2, get(0, 'stale')), 'refused');
+    assert.match(
+      group.order(1, (region, done) => region.handOver(2, done)),
+      /repairs its data/,
+    );
+    assert.match(
+      group.order(2, (region, done) => region.takeOver(done)),
+      /repairs its data/,
+    );
+    const { lastIndex } = group.region(2).store;
+    release();
+    group.until('the repair', () => group.region(2).status.failure === null);
+    assert.equal(group.region(2).store.lastIndex, lastIndex, 'acknowledged rounds were dropped');
+    group.converge();
+    assert.deepEqual([group.region(2).status.repairs, group.region(2).core.term], [1, term]);
+    for (const id of [1, 2, 3]) group.restart(id);
+    group.converge();
+    assert.equal(group.countNotes('has discarded'), 2);
+  },
+
+  'nodes without data elect the one that has a snapshot'(group) {
+    group.holdSnapshots();
+    group.writeBadRound(5);
+    group.until('the snapshot', () => group.region(1).status.snapshotIndex > 0);
+    group.node(1).crash();
+    group.restart(2);
+    const terms = () => [2, 3].map((id) => group.region(id).core.term);
+    group.until('the way out', () => group.countNotes('no leader that could repair') === 2);
+    const before = terms();
+    group.time.pass(20 * TIMING.electionMs);
+    assert.deepEqual(terms(), before, 'a node without data has campaigned');
+    group.restart(1);
+    group.converge();
+    assert.equal(group.ask(1, get(0)), 5);
+  },
+
+  'a node without data passes on a log that is longer than that of the node with data'(group) {
+    group.ask(1, set(0, 1));
+    group.converge();
+    group.holdSnapshots();
+    group.node(3).cannotApply = () => true;
+    group.network.isolate(2);
+    group.ask(1, set(0, 2));
+    group.untilDiscarded(3);
+    group.node(3).cannotApply = () => false;
+    group.node(1).crash();
+    group.network.heal();
+    assert.equal(group.ask(group.successor(), get(0)), 2);
+    group.restart(1);
+  },
+
+  'a leader repairs its followers before it hands over'(group) {
+    group.conditions.saveMs = 3 * TIMING.electionMs;
+    group.writeBadRound(5);
+    group.until('the reports', () =>
+      group
+        .region(1)
+        .followers()
+        .every(({ failedIndex }) => failedIndex > 0),
+    );
+    group.begin<void>(1, (done) => group.node(1).regions.retire(done))();
+    group.node(1).crash();
+    assert.equal(group.ask(group.successor(), get(0)), 5);
+    group.restart(1);
+  },
+
+  'a split just after a bad round does not hold up the repair'(group) {
+    // The followers are slow, so the leader splits before it hears of their failure.
+    for (const id of [2, 3]) {
+      const { data } = group.region(id);
+      const apply = data.apply.bind(data);
+      data.apply = (...args) => group.node(id).after(TIMING.electionMs, () => apply(...args));
+    }
+    group.writeBadRound(5);
+    group.wantedRegions = 2;
+    group.until('the split', () => group.region(1, 1) !== undefined);
+    assert.equal(group.countNotes('has discarded'), 0);
+    group.converge();
+    assert.equal(group.ask(group.leader()!.id, get(0)), 5);
+  },
+} satisfies Record<string, (group: StoryGroup) => void>;
+
+export type StoryName = keyof typeof STORIES;
+
+export function tellStory(name: StoryName, parts: NodeParts): void {
+  const group = new StoryGroup(new VirtualTime(1), { ...CALM }, parts);
+  group.form();
+  group.converge();
+  try {
+    STORIES[name](group);
+    group.converge();
+  } finally {
+    if (process.env['RAFT_TRACE']) group.trace(console.log);
+  }
+}

@@ -1,0 +1,136 @@
+/** The product's commands, sessions, gate, keyspace, journals and outbox, as one worker without sockets. */
+import { giveBackPages } from '../../../native-free-shm/shared-bytes.ts';
+import type { Session } from '../../../src/engine/api/session.ts';
+import { ANSWERED } from '../../../src/engine/dispatch/command-replies.ts';
+import type { ShardRange } from '../../../src/features/raft/core/raft-types.ts';
+import { QuorumWaits } from '../../../src/features/raft/data/quorum-waits.ts';
+import { MODE, READ_MODE, STATUS } from '../../../src/features/raft/raft-memory.ts';
+import type { RegionData } from '../../../src/features/raft/region-ports.ts';
+import { Args } from '../../../src/resp/args.ts';
+import { RequestReader } from '../../../src/resp/request-reader.ts';
+import { Outbox, type OutputSink } from '../../../src/server/net/outbox.ts';
+import { SyncPacing } from '../../../src/server/net/sync-pacing.ts';
+import { DataRig } from '../../unit/features/raft/data-rig.ts';
+import { RealDisk } from './real-disk.ts';
+import { RealRegion } from './real-region.ts';
+import type { SimulatedProcess } from './simulated-process.ts';
+import {
+  type Answer,
+  type Database,
+  type NodeParts,
+  type Reply,
+  type Request,
+  SHARDS,
+  STALE_MS,
+  shardOfKey,
+} from './simulation-parts.ts';
+
+// thousands of nodes come and go in this process
+giveBackPages();
+
+export const REAL_PARTS: NodeParts = {
+  script: 'raft:simulate-real',
+  newDisk: () => new RealDisk(),
+  newDatabase: (process) => new RealDatabase(process),
+};
+
+const REFUSAL = /^-(TRYAGAIN|CLUSTERDOWN|OLDSEQ) /;
+
+class RealDatabase implements Database {
+  private readonly process: SimulatedProcess;
+  private readonly data = new DataRig(MODE.loading, SHARDS);
+  private readonly outbox: Outbox;
+  private readonly reader = new RequestReader();
+  private readonly args = new Args();
+
+  constructor(process: SimulatedProcess) {
+    const { rig, worker, journals, raft } = this.data;
+    const { batch, ctx } = worker.executor;
+    const steadyMs = (rig.steadyMs = () => process.nowMs());
+    const ringRaftThread = () => process.regions.wake();
+    this.process = process;
+    this.reader.authenticated = true;
+    rig.settings.change(() => new Map([['enable-debug-command', 1]]));
+    this.outbox = new Outbox({
+      ...{ reply: worker.reply, batch, ctx, journals },
+      durability: {
+        diskBroken: () => false,
+        syncFailed: () => false,
+        isAlways: () => true,
+        awaitDurable() {},
+        syncHere() {},
+      },
+      unsaved: () => Buffer.from('-MISCONF\r\n'),
+      schedule: (run) => process.defer(run),
+      pacing: new SyncPacing({ connections: () => 1, syncsAlone: () => false }),
+      quorum: new QuorumWaits({ raft, batch, journals, steadyMs, ringRaftThread, countError() {} }),
+    });
+  }
+
+  open(region: number, shards: ShardRange): RegionData {
+    return new RealRegion(this.process, this.data, this.outbox, region, shards);
+  }
+
+  /** Each request is a batch on a connection of its own. */
+  execute(request: Request, answer: Answer): void {
+    const { session } = this.data.client;
+    const start = this.data.worker.reply.pos;
+    chooseReadMode(session, request);
+    for (const words of this.commandsOf(request)) this.dispatch(session, words);
+    const send: OutputSink['send'] = (buf, from, to) => {
+      answer(this.replyOf(request, buf.toString('latin1', from, to)));
+      return true;
+    };
+    this.outbox.endBatch({ send, owedBytes: 0, heldOutputs: [], closed: false, close() {}, released() {} }, start);
+    if (request.kind !== 'get') this.process.regions.wake();
+  }
+
+  digest(): string {
+    this.outbox.flushNow();
+    const digest = this.data.send('DEBUG', 'DIGEST');
+    if (!digest?.startsWith('+')) throw new Error(`no digest: ${digest}`);
+    return digest;
+  }
+
+  /** A `set` is a transaction that also adds to a list, in which a write still shows after the next one has overwritten it. */
+  private commandsOf(request: Request): string[] {
+    const tag = `{${this.data.rig.keyOf(shardOfKey(request.key))}}`;
+    const key = tag + request.key;
+    if (request.kind === 'get') return [`GET ${key}`];
+    if (request.kind === 'incr') return [`CLIENT ONCE ${tag}${request.session} ${request.sequence}`, `INCR ${key}`];
+    const { value } = request;
+    // a second shard, while the region has one
+    const list = this.data.raft.count > 1 ? tag : this.data.rig.keyOf(shardOfKey(request.key + 1));
+    return ['MULTI', `RPUSH ${list} ${value}`, `SET ${key} ${value}`, `GET ${key}`, 'EXEC'];
+  }
+
+  private dispatch(session: Session, line: string): void {
+    const { dispatcher, executor } = this.data.worker;
+    const words = line.split(' ').map((word) => `$${word.length}\r\n${word}\r\n`);
+    const frame = Buffer.from(`*${words.length}\r\n${words.join('')}`);
+    this.reader.read(frame, 0, frame.length, this.args);
+    executor.clockMs = this.data.rig.nowMs;
+    if (dispatcher.dispatch(session, this.args) !== ANSWERED) throw new Error(`${line} waits`);
+    dispatcher.publish();
+  }
+
+  private replyOf({ key }: Request, text: string): Reply {
+    const last = text
+      .split('\r\n')
+      .at(-2)!
+      .replace(/^-EXECABORT .*because of: /, '-');
+    if (last.startsWith('-UNKNOWN ')) return 'unknown';
+    if (REFUSAL.test(last)) return 'refused';
+    const value = last === '$-1' ? 0 : Number(last.replace(':', ''));
+    if (Number.isNaN(value)) throw new Error(`an unexpected reply: ${text}`);
+    const { number, status } = this.data.raft.regionOf(shardOfKey(key));
+    return { value, token: { region: number, index: status[STATUS.committed] } };
+  }
+}
+
+function chooseReadMode(session: Session, request: Request): void {
+  const mode = request.kind === 'get' ? request.mode : 'index';
+  session.readMode = READ_MODE[typeof mode === 'object' ? 'after' : mode];
+  session.staleMs = STALE_MS;
+  if (typeof mode === 'object') session.afterToken = `${mode.region}:${mode.index}`;
+}

@@ -1,0 +1,162 @@
+/** One life of a node: the product's `Regions` on a clock of its own, from the start to the crash. */
+
+import type { NodeId, Round, ShardRange } from '../../../src/features/raft/core/raft-types.ts';
+import type { ApplyFailure, RegionHost, RegionLimits, RegionPorts } from '../../../src/features/raft/region-ports.ts';
+import { Regions } from '../../../src/features/raft/regions.ts';
+import { BadRecordError } from '../../../src/storage/files/damage.ts';
+import type { SimulatedGroup } from './simulated-group.ts';
+import { type Database, type Disk, SHARDS, TIMING } from './simulation-parts.ts';
+import type { VirtualTime } from './virtual-time.ts';
+
+const TICK_MS = 27;
+const MAX_TURNS_AT_ONCE = 10_000;
+
+export class SimulatedProcess implements RegionHost {
+  readonly id: NodeId;
+  readonly shardCount = SHARDS;
+  readonly timing = TIMING;
+  readonly limits: RegionLimits;
+  readonly group: SimulatedGroup;
+  readonly time: VirtualTime;
+  readonly disk: Disk;
+  readonly database: Database;
+  readonly regions = new Regions(this);
+  /** The disk as the crash left it. */
+  remains: Disk | null = null;
+  pausedUntilMs = 0;
+  /** It crashes in the middle of its work, after this many more steps of the disk. */
+  stepsToCrash = Infinity;
+  /** Says which rounds its data cannot apply. */
+  cannotApply: (round: Round) => boolean = (round) => this.group.isBadRound(round);
+  private clockRate: number;
+  private clockOriginMs: number;
+  private readonly deferred: (() => void)[] = [];
+
+  constructor(group: SimulatedGroup, id: NodeId, disk: Disk) {
+    this.id = id;
+    this.group = group;
+    this.time = group.time;
+    this.limits = group.conditions;
+    this.disk = disk;
+    this.clockRate = 1 + TIMING.drift * this.time.pick([-1, 0, 1]);
+    this.clockOriginMs = this.time.between(0, 5000);
+    this.database = group.parts.newDatabase(this);
+  }
+
+  get isUp(): boolean {
+    return this.remains === null;
+  }
+
+  start(): void {
+    const numbers = this.disk.regions();
+    this.run(() => this.regions.start(numbers.length > 0 ? numbers : [0]));
+    const tick = (): void => {
+      this.regions.tick();
+      this.after(TICK_MS, tick);
+    };
+    this.after(this.time.between(0, TICK_MS), tick);
+  }
+
+  crash(): void {
+    if (!this.isUp) return;
+    this.log('crashes');
+    this.remains = this.disk.afterCrash(this);
+    this.regions.stop();
+  }
+
+  /** Returns the rounds that its data applies before one fails, and that failure. */
+  splitAtFailure(rounds: readonly Round[]): { applied: readonly Round[]; failure: ApplyFailure | null } {
+    const position = rounds.findIndex(this.cannotApply);
+    if (position < 0) return { applied: rounds, failure: null };
+    const failure = { index: rounds[position].index, offset: 0, message: 'a bad record' };
+    return { applied: rounds.slice(0, position), failure };
+  }
+
+  diskStep(): void {
+    if (--this.stepsToCrash <= 0) this.crash();
+  }
+
+  /** Runs an event now, or after the pause, or never if the process is dead. */
+  run(event: () => void): void {
+    if (!this.isUp) return;
+    const pauseMs = this.pausedUntilMs - this.time.nowMs;
+    if (pauseMs > 0) return this.after(pauseMs + this.time.random(), event);
+    try {
+      event();
+    } catch (error) {
+      // after a crash in the middle of an event, the rest of it finds no disk
+      if (this.isUp) throw error;
+    }
+    for (let turns = 0; this.deferred.length > 0 && this.isUp; turns++) {
+      if (turns > MAX_TURNS_AT_ONCE) throw new Error(`node ${this.id} spins`);
+      this.deferred.shift()!();
+      if (this.isUp) this.group.invariants.checkProcess(this);
+    }
+  }
+
+  after(ms: number, event: () => void): void {
+    this.time.after(ms, () => this.run(event));
+  }
+
+  /** Work of the disk or of other threads, which takes about `ms`. */
+  work(ms: number, then: () => void): void {
+    if (this.time.chance(this.group.conditions.stalled)) this.after(this.time.between(50, 500), then);
+    else if (ms === 0) then();
+    else this.after(ms * this.time.between(0.2, 1.8), then);
+  }
+
+  nowMs(): number {
+    return this.clockOriginMs + this.time.nowMs * this.clockRate;
+  }
+
+  setClockRate(rate: number): void {
+    this.clockOriginMs = this.nowMs() - this.time.nowMs * rate;
+    this.clockRate = rate;
+  }
+
+  random(): number {
+    return this.time.random();
+  }
+
+  /** Some turns come late, and so see several events. */
+  defer(task: () => void): void {
+    if (this.time.chance(0.1)) this.after(this.time.between(0, 2), () => this.deferred.push(task));
+    else this.deferred.push(task);
+  }
+
+  log(text: string): void {
+    if (this.isUp) this.group.note(`node ${this.id}: ${text}`);
+  }
+
+  warn(text: string): void {
+    this.log(text);
+  }
+
+  /** A node may exit only because its disk has failed, or as the only voter at a round that it cannot apply. */
+  fatal(error: NodeJS.ErrnoException): void {
+    if (this.disk.state !== 'ok' && /ENOSPC|EIO/.test(error.message)) this.crash();
+    else if (error instanceof BadRecordError) this.crash();
+    else this.violation(error);
+  }
+
+  /** Throws outside of the driver, which would take the error for one of the disk. */
+  violation(error: Error): void {
+    if (!this.isUp) return;
+    this.time.after(0, () => {
+      throw new Error(`node ${this.id}: ${error.message}`, { cause: error });
+    });
+  }
+
+  wantedRegions(): number {
+    return this.group.wantedRegions;
+  }
+
+  gathersLeaders(): boolean {
+    return this.group.conditions.gathersLeaders;
+  }
+
+  open(region: number, shards: ShardRange): RegionPorts {
+    const store = this.disk.open(region, this);
+    return { store, peers: this.group.network.peersOf(this, region), data: this.database.open(region, shards) };
+  }
+}

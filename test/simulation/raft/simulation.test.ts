@@ -1,0 +1,31 @@
+import { describe, expect, test } from 'vitest';
+import { seedOf } from '../../support/property-seed.ts';
+import { STORIES, type StoryName, tellStory } from './driver-stories.ts';
+import { MODEL_PARTS } from './model-database.ts';
+import { REAL_PARTS } from './real-database.ts';
+import { Coverage, runSeed } from './simulation-run.ts';
+
+const FIRST_SEED = seedOf('RAFT_SEED');
+
+describe.each([
+  { name: 'models of store and data', parts: MODEL_PARTS, seeds: 1000 },
+  { name: 'the real store and data', parts: REAL_PARTS, seeds: 25 },
+])('the driver over $name', ({ parts, seeds }) => {
+  test.each(Object.keys(STORIES) as StoryName[])('%s', (name) => tellStory(name, parts));
+
+  test(`${seeds} seeds with faults`, async () => {
+    const coverage = new Coverage();
+    for (let seed = FIRST_SEED; seed < FIRST_SEED + seeds; seed++) {
+      runSeed(seed, parts, coverage);
+      await new Promise(setImmediate);
+    }
+    expect(coverage.answers).toBeGreaterThan(100 * seeds);
+    for (const [name, count] of Object.entries(coverage)) expect(count, name).toBeGreaterThan(seeds / 5);
+  });
+
+  test('a seed gives the same run again', () => {
+    const traces: string[][] = [[], []];
+    for (const trace of traces) runSeed(FIRST_SEED, parts, new Coverage(), (line) => trace.push(line));
+    expect(traces[1]).toEqual(traces[0]);
+  });
+});

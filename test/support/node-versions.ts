@@ -1,0 +1,67 @@
+/**
+ * Runs tests with servers on the versions of Node.js that package.json promises: the oldest one, and the newest of each line with long-term
+ * support. The server is the built package, for the oldest ones cannot run TypeScript. The tests themselves run on the version that runs
+ * this script; it is left out, for `npm test` uses it. A test may be tried three times: what depends on time is proven there.
+ *
+ * `node test/support/node-versions.ts [FILE…]`
+ */
+import { execFileSync, spawnSync } from 'node:child_process';
+import { existsSync, mkdirSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { bundleServer } from './server-bundle.ts';
+
+const PROJECT = join(import.meta.dirname, '../..');
+const INSTALLED = join(PROJECT, 'node_modules/.cache/node-versions');
+/** Start, clients, scripts, data of all types through a save, a rewrite and a restart, and a Raft group. */
+const FILES = [
+  ...['test/e2e/clients/blocking.test.ts', 'test/e2e/clients/ioredis.test.ts', 'test/e2e/clients/scripts.test.ts'],
+  ...[
+    'test/compat/states-go-round.test.ts',
+    'test/e2e/server/socket-passage.test.ts',
+    'test/e2e/raft/region-splits.test.ts',
+  ],
+  // The Unix socket with a mode uses internals of Node.
+  'test/e2e/server/local-secrets.test.ts',
+];
+
+/** Published versions that `engines` allows, ascending. */
+function promisedVersions(): string[] {
+  const { engines } = JSON.parse(readFileSync(join(PROJECT, 'package.json'), 'utf8')) as { engines: { node: string } };
+  const answer = execFileSync('npm', ['view', `node@${engines.node}`, 'version', '--json'], { encoding: 'utf8' });
+  const versions = [JSON.parse(answer) as string | string[]].flat();
+  return versions.sort((a, b) => a.localeCompare(b, 'en', { numeric: true }));
+}
+
+function testedVersions(versions: readonly string[]): string[] {
+  const newest = new Map(versions.map((version) => [Number.parseInt(version, 10), version]));
+  const supported = [...newest].filter(([line]) => line % 2 === 0);
+  return [...new Set([versions[0], ...supported.map(([, version]) => version)])];
+}
+
+/** The path of a program. */
+function install(version: string): string {
+  const folder = join(INSTALLED, version);
+  const program = join(folder, 'node_modules/.bin/node');
+  if (existsSync(program)) return program;
+  mkdirSync(folder, { recursive: true });
+  execFileSync('npm', ['install', '--no-audit', '--no-fund', '--prefix', folder, `node@${version}`], {
+    stdio: 'inherit',
+  });
+  return program;
+}
+
+const files = process.argv.length > 2 ? process.argv.slice(2) : FILES;
+const server = await bundleServer();
+let failed = false;
+for (const version of testedVersions(promisedVersions())) {
+  if (version === process.versions.node) continue;
+  console.log(`== Node.js ${version}`);
+  const vitest = join(PROJECT, 'node_modules/vitest/vitest.mjs');
+  const { status } = spawnSync(process.execPath, [vitest, 'run', '--retry=2', ...files], {
+    cwd: PROJECT,
+    stdio: 'inherit',
+    env: { ...process.env, SERVER_UNDER_TEST: `${install(version)} ${server}` },
+  });
+  failed ||= status !== 0;
+}
+process.exit(failed ? 1 : 0);

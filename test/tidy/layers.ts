@@ -1,0 +1,69 @@
+/** The layers of the source, and the check that imports only run downwards. ARCHITECTURE.md explains the layers. */
+import { dirname, join, normalize } from 'node:path';
+import { codeOf, type Source } from './house-rules.ts';
+
+/** A file may import from its own layer and from those before it. Every source file belongs to the longest path that matches. */
+export const LAYERS = [
+  'native-free-shm',
+  'src/env',
+  'src/resp',
+  'src/config',
+  'src/lua/runtime',
+  'src/lua/compiler',
+  'src/lua/library',
+  'src/storage/types',
+  'src/storage/keyspace',
+  'src/storage/journal',
+  'src/storage/backlog',
+  'src/storage/files',
+  'src/storage/shard',
+  'src/engine/acl',
+  'src/engine/stats',
+  'src/engine/pubsub',
+  'src/engine/scripting',
+  'src/engine/api',
+  'src/engine/dispatch',
+  'src/commands',
+  'src/server/threads',
+  'src/server/persistence',
+  'src/server/net',
+  'src/server/worker',
+  'src/server/main',
+  'src/features/migrate',
+  'src/features/replication',
+  'src/features/raft',
+  'src/features/cluster',
+  'src/features/http',
+  'src/features/list.ts',
+  'src/embedded',
+  'src/tools/cli',
+  'src/tools/tune',
+  'src/tools/check',
+  'workers',
+  'src/main.ts',
+];
+
+const IMPORT = /^(?:import|export)\b[^;'"]*?\bfrom\s+'([^']+)'|^import\s+'([^']+)'|\bimport\('([^']+)'\)/gm;
+
+/** Returns the position in LAYERS of a path from the project's directory, or -1. */
+function layerOf(path: string): number {
+  return LAYERS.findLastIndex((layer) => path === layer || path.startsWith(`${layer}/`));
+}
+
+/** Returns the files that a source imports, also for types or on demand, as paths from the project's directory. */
+export function importsOf(source: Source): string[] {
+  const targets = [...codeOf(source.text).matchAll(IMPORT)].map((match) => match[1] ?? match[2] ?? match[3]);
+  const paths = targets.filter((target) => target.startsWith('.'));
+  return [...new Set(paths.map((target) => normalize(join(dirname(source.path), target))))];
+}
+
+/** Returns one line for each import that runs upwards. Tests and benchmarks may import anything. */
+export function upwardImports(source: Source): string[] {
+  if (/^(test|bench)\//.test(source.path)) return [];
+  const layer = layerOf(source.path);
+  if (layer === -1) return [`${source.path} is in no layer`];
+  const isAllowed = (target: string): boolean => layerOf(target) !== -1 && layerOf(target) <= layer;
+  return importsOf(source)
+    .filter((target) => !isAllowed(target))
+    .map((target) => `${source.path} imports ${target}`);
+}

@@ -1,0 +1,25 @@
+/** Each setting says whether this version implements it. That must be true. */
+import { readdirSync, readFileSync } from 'node:fs';
+import { expect, test } from 'vitest';
+import { SETTINGS } from '../../../src/config/settings-table.ts';
+
+const ROOT = new URL('../../../', import.meta.url);
+/** The tables, which name every setting. */
+const TABLES = /config\/settings-(cluster|memory|network|own|persistence|process|replication|tls)\.ts$/;
+
+/** Code names them, but does not act on them. */
+const ONLY_NAMED = ['daemonize'];
+
+const code = ['src', 'workers']
+  .flatMap((folder) => readdirSync(new URL(folder, ROOT), { recursive: true }).map((name) => `${folder}/${name}`))
+  .filter((path) => path.endsWith('.ts') && !TABLES.test(path))
+  .map((path) => readFileSync(new URL(path, ROOT), 'utf8'))
+  .join('');
+
+test('a setting is marked `implemented` where, and only where, something reads it', () => {
+  const isNamed = (name: string | undefined): boolean => name !== undefined && code.includes(`'${name}'`);
+  const read = SETTINGS.filter(({ name, alias }) => isNamed(name) || isNamed(alias));
+  const wanted = SETTINGS.filter((row) => row.implemented).map((row) => row.name);
+  expect(wanted.length).toBeGreaterThan(50);
+  expect(read.map((row) => row.name).filter((name) => !ONLY_NAMED.includes(name))).toEqual(wanted);
+});

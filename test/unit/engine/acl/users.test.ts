@@ -1,0 +1,88 @@
+import { describe, expect, test } from 'vitest';
+import { COMMANDS } from '../../../../src/commands/command-table.ts';
+import { createUsers, Users } from '../../../../src/engine/acl/users.ts';
+import { aclCatalog } from '../../../../src/engine/api/permission.ts';
+
+const catalog = aclCatalog(COMMANDS);
+
+/** Two threads with the same memory. */
+function twoThreads(logBytes?: number) {
+  const memory = createUsers(logBytes);
+  let changes = 0;
+  const open = () => new Users({ memory, catalog, opensChannels: () => false, announce: () => changes++ });
+  return { one: open(), other: open(), changes: () => changes };
+}
+
+const names = (users: Users) => users.all().map(({ name }) => name);
+
+describe('users', () => {
+  test('one thread sees what another one changes', () => {
+    const { one, other, changes } = twoThreads();
+    one.set('alice', ['on', '>secret', '~a*', '+get']);
+    expect(changes()).toBe(1);
+    expect(other.find('alice')).toBeNull();
+    other.sync();
+    const alice = other.find('alice')!;
+    expect(alice.text).toBe(one.find('alice')!.text);
+    other.set('alice', ['-get']);
+    one.sync();
+    // sessions keep the object
+    expect(other.find('alice')).toBe(alice);
+    expect(one.find('alice')!.selectors[0].commandText).toBe('-@all -get');
+  });
+
+  test('a rule that is refused changes nothing', () => {
+    const { one, other } = twoThreads();
+    one.set('alice', ['on', '+get']);
+    expect(one.set('alice', ['+set', 'nope'])?.message).toBe('Syntax error');
+    expect(one.set('bob', ['nope'])).not.toBeNull();
+    other.sync();
+    expect(other.find('alice')!.selectors[0].commandText).toBe('-@all +get');
+    expect(names(other)).toEqual(['alice', 'default']);
+  });
+
+  test('a deleted user has no rights, and a new one with the name is another one', () => {
+    const { one, other } = twoThreads();
+    one.set('alice', ['~*', '&*', '+@all']);
+    other.sync();
+    const alice = other.find('alice')!;
+    one.delete(['alice', 'nobody']);
+    one.set('alice', ['~*', '&*', '+@all']);
+    other.sync();
+    expect(alice.isUnrestricted).toBe(false);
+    expect(other.find('alice')).not.toBe(alice);
+    expect(other.withNumber(alice.number)).toBeNull();
+  });
+
+  test('the log begins anew when it is full', () => {
+    const { one, other } = twoThreads(4096);
+    one.set('alice', ['on', '~*', '&*', '+@all']);
+    one.set('gone', ['on']);
+    other.sync();
+    const [alice, gone] = [other.find('alice')!, other.find('gone')!];
+    one.delete(['gone']);
+    for (let i = 0; i < 200; i++) one.set('bob', [`>password${i}`, 'resetpass', `~${i}`, 'resetkeys']);
+    other.sync();
+    expect(names(other)).toEqual(['alice', 'bob', 'default']);
+    expect(other.find('alice')).toBe(alice);
+    expect(alice.isUnrestricted).toBe(true);
+    expect(gone.selectors[0].text).toBe('resetchannels -@all');
+    expect(one.set('big', [`~${'x'.repeat(5000)}`])?.message).toBe('There is no room for more users');
+    expect(names(one)).toEqual(['alice', 'bob', 'default']);
+  });
+
+  test('all users are replaced at once; without a line the default user may do everything', () => {
+    const { one, other } = twoThreads();
+    one.set('alice', ['on']);
+    one.set('bob', ['on']);
+    one.set('default', ['off', '-@all']);
+    const number = one.find('bob')!.number;
+    expect(one.replaceAll([{ name: 'bob', rules: ['nope'] }])).not.toBeNull();
+    expect(names(one)).toEqual(['alice', 'bob', 'default']);
+    one.replaceAll([{ name: 'bob', rules: ['off'] }]);
+    other.sync();
+    expect(names(other)).toEqual(['bob', 'default']);
+    expect(other.find('bob')!.number).toBe(number);
+    expect(other.isOpen).toBe(true);
+  });
+});

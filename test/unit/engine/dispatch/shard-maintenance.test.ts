@@ -1,0 +1,165 @@
+/** ShardMaintenance: who does it, in which order, and what it leaves alone. */
+import { expect, test } from 'vitest';
+import { ShardMaintenance } from '../../../../src/engine/dispatch/shard-maintenance.ts';
+import { Args } from '../../../../src/resp/args.ts';
+import { lifetimeOf } from '../../../../src/storage/shard/lifetimes.ts';
+import { type RigWorker, WorkerRig } from './worker-rig.ts';
+
+const SHARDS = 3;
+const KEYS = 200;
+
+interface Setup {
+  rig: WorkerRig;
+  worker: RigWorker;
+  maintenance: ShardMaintenance;
+}
+
+/** A worker with expired keys in every shard, and upkeep whose clock goes on by `stepMs` whenever it is read. */
+function setup(stepMs: number, owns: (shard: number) => boolean, isAbandoned: (shard: number) => boolean): Setup {
+  const rig = new WorkerRig({ shards: SHARDS });
+  const [worker] = rig.workers;
+  const client = worker.connect();
+  for (let shard = 0; shard < SHARDS; shard++)
+    for (let n = 0; n < KEYS; n++) worker.send(client, 'SET', rig.keyOf(shard, n), 'v', 'PX', '10');
+  rig.nowMs += 20;
+  let steadyMs = 0;
+  const maintenance = new ShardMaintenance({
+    ctx: worker.executor.ctx,
+    time: worker.executor.time,
+    latches: worker.access.latches,
+    headers: worker.access.headers,
+    owns,
+    isAbandoned,
+    process: worker.access.process,
+    args: new Args(),
+    reply: worker.reply,
+    steadyMs: () => (steadyMs += stepMs),
+  });
+  return { rig, worker, maintenance };
+}
+
+function counts({ worker }: Setup): number[] {
+  return worker.access.spaces.map((ks) => ks.count(0));
+}
+
+test('ticks that end early come round to every shard', () => {
+  // the clock lets a tick do one slice
+  const it = setup(
+    0.4,
+    () => true,
+    () => false,
+  );
+  for (let tick = 0; tick < SHARDS; tick++) expect(it.maintenance.tick(it.rig.nowMs)).toBe(true);
+  for (const count of counts(it)) expect(count).toBeLessThan(KEYS);
+});
+
+test('with time enough everything goes at once', () => {
+  const it = setup(
+    0,
+    () => true,
+    () => false,
+  );
+  expect(it.maintenance.tick(it.rig.nowMs)).toBe(false);
+  expect(counts(it)).toEqual([0, 0, 0]);
+});
+
+test('the earliest deadline of the owned shards is known', () => {
+  const it = setup(
+    0,
+    (shard) => shard === 1,
+    () => false,
+  );
+  expect(it.maintenance.nextDeadline()).toBe(it.rig.nowMs - 10);
+  it.maintenance.tick(it.rig.nowMs);
+  expect(it.maintenance.nextDeadline()).toBe(Number.POSITIVE_INFINITY);
+  const client = it.worker.connect();
+  it.worker.send(client, 'HSET', it.rig.keyOf(1, 0), 'f', 'v');
+  it.worker.send(client, 'HPEXPIRE', it.rig.keyOf(1, 0), '500', 'FIELDS', '1', 'f');
+  expect(it.maintenance.nextDeadline()).toBe(it.rig.nowMs + 500);
+});
+
+test('shards of others are left alone, unless their owner does not come round', () => {
+  const it = setup(
+    0,
+    (shard) => shard === 0,
+    (shard) => shard === 2,
+  );
+  it.maintenance.tick(it.rig.nowMs);
+  expect(counts(it)).toEqual([0, KEYS, 0]);
+});
+
+test('a journal that cannot follow gets no removals, and no tick at once', () => {
+  const it = setup(
+    0,
+    () => true,
+    () => false,
+  );
+  it.rig.journals[1].full = true;
+  expect(it.maintenance.tick(it.rig.nowMs)).toBe(false);
+  expect(counts(it)).toEqual([0, KEYS, 0]);
+  it.rig.journals[1].full = false;
+  it.maintenance.tick(it.rig.nowMs);
+  expect(counts(it)).toEqual([0, 0, 0]);
+});
+
+test('blocks that nobody needs any more are freed', () => {
+  const it = setup(
+    0,
+    () => true,
+    () => false,
+  );
+  const { arena } = it.worker.access.spaces[0];
+  const handle = arena.allocatePrivate(100_000);
+  const live = arena.liveBlocks();
+  // No key expires in these ticks.
+  it.rig.nowMs -= 20;
+  it.maintenance.tick(it.rig.nowMs);
+  expect(arena.liveBlocks()).toBe(live);
+  arena.unpin(handle);
+  it.maintenance.tick(it.rig.nowMs);
+  expect(arena.liveBlocks()).toBe(live - 1);
+});
+
+test('what is freed in steps is counted, while it waits and when it has gone', () => {
+  const it = setup(
+    0,
+    () => true,
+    () => false,
+  );
+  const { worker, rig, maintenance } = it;
+  const client = worker.connect();
+  const figures = (): number[][] =>
+    worker.access.spaces.map(({ values }) => [values.objectsPending, values.objectsFreed]);
+  const members = Array.from({ length: 1000 }, (_, i) => `member ${i}`);
+  worker.send(client, 'SADD', rig.keyOf(1, 0), ...members);
+  worker.send(client, 'SADD', rig.keyOf(1, 1), 'small');
+  worker.send(client, 'UNLINK', rig.keyOf(1, 0));
+  worker.send(client, 'UNLINK', rig.keyOf(1, 1));
+  expect(figures()[1]).toEqual([1, 0]);
+  worker.send(client, 'FLUSHALL');
+  const keys = figures().map(([pending]) => pending);
+  expect(keys[0]).toBe(KEYS);
+  maintenance.tick(rig.nowMs);
+  expect(figures()).toEqual(keys.map((count) => [0, count]));
+});
+
+test('the average time that keys have to live is estimated', () => {
+  const it = setup(
+    0,
+    () => true,
+    () => false,
+  );
+  const { worker, rig, maintenance } = it;
+  const { spaces, headers } = worker.access;
+  const client = worker.connect();
+  maintenance.tick(rig.nowMs);
+  expect(lifetimeOf(0, spaces, headers)).toBe(0);
+  worker.send(client, 'SET', rig.keyOf(0, 0), 'v', 'PX', '10000');
+  worker.send(client, 'SET', rig.keyOf(1, 0), 'v', 'PX', '40000');
+  worker.send(client, 'SET', rig.keyOf(1, 1), 'v');
+  maintenance.tick((rig.nowMs += 1000));
+  expect(lifetimeOf(0, spaces, headers)).toBe(24_000);
+  for (let n = 0; n < 5000; n++) worker.send(client, 'SET', rig.keyOf(2, n), 'v', 'PX', String(1_000_000 + 400 * n));
+  maintenance.tick((rig.nowMs += 1000));
+  expect(Math.abs(lifetimeOf(0, spaces, headers) / 2_000_000 - 1)).toBeLessThan(0.2);
+});

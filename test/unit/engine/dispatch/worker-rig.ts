@@ -1,0 +1,409 @@
+/**
+ * Several workers in one thread, without sockets: each has its own executor and dispatcher over the same shared memory, and
+ * rings to the others. Nothing runs by itself: `poll` is what a bell would do. Latches can be held by a thread of the test.
+ */
+
+import { Counters } from '../../../../native-free-shm/counters.ts';
+import { DeferredCleanup } from '../../../../native-free-shm/deferred-cleanup.ts';
+import { HalfSipHash } from '../../../../native-free-shm/half-siphash.ts';
+import { createRingMemory, RingReader, RingWriter } from '../../../../native-free-shm/ring.ts';
+import { SharedJson } from '../../../../native-free-shm/shared-json.ts';
+import { COMMANDS } from '../../../../src/commands/command-table.ts';
+import { SettingsStore } from '../../../../src/config/settings-store.ts';
+import { REDIS_VERSION } from '../../../../src/config/version.ts';
+import { AclLog, createAclLog } from '../../../../src/engine/acl/acl-log.ts';
+import { createUsers } from '../../../../src/engine/acl/users.ts';
+import { HotKeys } from '../../../../src/engine/api/hot-keys.ts';
+import { type ServerContext, Session } from '../../../../src/engine/api/session.ts';
+import { SizeLogs } from '../../../../src/engine/api/size-logs.ts';
+import { threadUsers } from '../../../../src/engine/api/thread-users.ts';
+import type { BlockedClients } from '../../../../src/engine/dispatch/blocked-clients.ts';
+import { ANSWERED } from '../../../../src/engine/dispatch/command-replies.ts';
+import { createWorker, type WorkerParts } from '../../../../src/engine/dispatch/create-worker.ts';
+import type { Dispatcher } from '../../../../src/engine/dispatch/dispatcher.ts';
+import type { Executor } from '../../../../src/engine/dispatch/executor.ts';
+import type { Watches } from '../../../../src/engine/dispatch/watches.ts';
+import { createPubsubMemory, type PubsubMemory } from '../../../../src/engine/pubsub/pubsub-memory.ts';
+import { PushHub } from '../../../../src/engine/pubsub/push-hub.ts';
+import { CompiledEngine } from '../../../../src/engine/scripting/compiled-engine.ts';
+import { ScriptRuntime } from '../../../../src/engine/scripting/script-runtime.ts';
+import { createScriptStore, ScriptStore } from '../../../../src/engine/scripting/script-store.ts';
+import {
+  ClientRecords,
+  type ClientRecordsMemory,
+  createClientRecords,
+} from '../../../../src/engine/stats/client-records.ts';
+import { CommandStats, createCommandStats } from '../../../../src/engine/stats/command-stats.ts';
+import { createErrorStats, ErrorStats } from '../../../../src/engine/stats/error-stats.ts';
+import { createHotKeys } from '../../../../src/engine/stats/hot-keys-memory.ts';
+import { createLatencyEvents, LatencyEvents } from '../../../../src/engine/stats/latency-events.ts';
+import { createLatencyHistograms, LatencyHistograms } from '../../../../src/engine/stats/latency-histograms.ts';
+import { COUNTER_NAMES } from '../../../../src/engine/stats/server-counters.ts';
+import { createShardLoads, ShardLoads } from '../../../../src/engine/stats/shard-loads.ts';
+import { createSlowLog, SlowLog } from '../../../../src/engine/stats/slow-log.ts';
+import { Args } from '../../../../src/resp/args.ts';
+import { ReplyWriter } from '../../../../src/resp/reply-writer.ts';
+import { RequestReader } from '../../../../src/resp/request-reader.ts';
+import { createReplicationMemory } from '../../../../src/storage/backlog/replication-memory.ts';
+import { StreamLog } from '../../../../src/storage/backlog/stream-log.ts';
+import type { Journal } from '../../../../src/storage/journal/journal.ts';
+import { shardOfSlot, slotOf } from '../../../../src/storage/keyspace/slot.ts';
+import { ShardAccess } from '../../../../src/storage/shard/shard-access.ts';
+import { createSharedMemory, FIRST_WORKER, type SharedMemory } from '../../../../src/storage/shard/shared-memory.ts';
+
+export interface RigOptions {
+  workers?: number;
+  shards?: number;
+  arenaBytes?: number;
+  hasRaft?: boolean;
+  isCluster?: boolean;
+  maxMessageBytes?: number;
+  /** The journals of one worker, instead of the stubs. */
+  journals?: () => Journal[];
+}
+
+const RING_BYTES = 1 << 16;
+const DATABASES = 2;
+const HASH_KEY: [number, number] = [1, 2];
+
+/** A shard's journal as far as gates see it: counts records. */
+export class StubJournal {
+  readonly shard: number;
+  enabled = true;
+  full = false;
+  records = 0;
+  private staged = 0;
+
+  constructor(shard: number) {
+    this.shard = shard;
+  }
+  begin(): void {
+    this.staged = 0;
+  }
+  verbatim(): void {
+    this.staged++;
+  }
+  command(): void {
+    this.staged++;
+  }
+  arg(): void {}
+  argText(): void {}
+  argNumber(): void {}
+  argBig(): void {}
+  transactionOpen(): void {}
+  transactionClose(): void {}
+  closePart(): number {
+    return 0;
+  }
+  end(): number {
+    return 0;
+  }
+  head(): number {
+    return 0;
+  }
+  writeMarks(): void {}
+  increase(): void {}
+  publish(): void {
+    this.records += this.staged;
+    this.staged = 0;
+  }
+  reserve(_bytes: number): boolean {
+    return true;
+  }
+  touchPages(): void {}
+
+  backlogFull(): boolean {
+    return this.full;
+  }
+  syncLate(): boolean {
+    return false;
+  }
+  drain(): boolean {
+    return !this.full;
+  }
+}
+
+/** A client: what it was answered, in order. */
+export class RigClient {
+  readonly session: Session;
+  readonly replies: string[] = [];
+  readonly pushes: string[] = [];
+  /** Shards that the last reply was stamped with. */
+  stamps: number[] = [];
+  /** By shard: the journal position that the last reply shows; 0: none. */
+  shown: number[] = [];
+  /** How often a parked command turned out to wait in blocking. */
+  waits = 0;
+
+  constructor(worker: RigWorker) {
+    const { clients } = worker.server;
+    this.session = new Session(worker.server, clients.nextId());
+    const opening = { id: this.session.id, addr: '127.0.0.1:5', laddr: '127.0.0.1:6379', fd: 9, nowMs: 0 };
+    this.session.record = clients.open(opening);
+    this.session.addr = opening.addr;
+    this.session.peer = {
+      complete: (bytes) => {
+        this.session.parked = false;
+        this.shown = worker.shown();
+        this.stamps = worker.takeTouched();
+        this.replies.push(bytes.toString('latin1'));
+      },
+      waits: () => {
+        this.waits++;
+      },
+      push: (bytes, start, end) => this.pushes.push(bytes.toString('latin1', start, end)),
+      pushShared: ({ buf }, start, end) => this.pushes.push(buf.toString('latin1', start, end)),
+      flushPushes() {},
+      stream: () => true,
+      unsentBytes: 0,
+      outputRoom: Number.POSITIVE_INFINITY,
+      closeOverOutput() {},
+      endAfterOutput() {},
+      passOn() {},
+      onOutputSent() {},
+      close() {},
+    };
+  }
+}
+
+export class RigWorker {
+  readonly access: ShardAccess;
+  readonly executor: Executor;
+  readonly dispatcher: Dispatcher;
+  readonly reply = new ReplyWriter();
+  readonly server: ServerContext;
+  readonly facts = {
+    stateBits: () => this.access.stateBits(),
+    diskErrorText: () => '',
+    stopsWritesAfterFailedSave: () => false,
+  };
+  private readonly args = new Args();
+  private readonly reader = new RequestReader();
+  readonly watches: Watches;
+  readonly blocked: BlockedClients;
+
+  constructor(rig: WorkerRig, worker: number, rings: SharedArrayBuffer[][], options: Required<RigOptions>) {
+    const thread = FIRST_WORKER + worker;
+    const access = (this.access = new ShardAccess(rig.shared, thread, FIRST_WORKER + options.workers));
+    const counters = new Counters(new SharedArrayBuffer(Counters.bytes(COUNTER_NAMES, 2)), COUNTER_NAMES, 2);
+    const journals = options.journals();
+    const clients = new ClientRecords(rig.clients, worker);
+    const interests = access.interestTables(rig.shared, clients.watchWords);
+    const pushes = new PushHub({
+      memory: rig.pubsub,
+      worker,
+      workers: options.workers,
+      hashKey: HASH_KEY,
+      ringWorker() {},
+      isOpen: () => true,
+      byId: () => null,
+      noteAllChanges() {},
+    });
+    // what takes more than a turn is left for the test to go on with
+    const cleanup = new DeferredCleanup(
+      () => rig.steadyMs(),
+      () => {},
+    );
+    const scripting = new ScriptRuntime(
+      new ScriptStore(rig.scripts),
+      () =>
+        new CompiledEngine({
+          host: this.dispatcher.scripts,
+          version: REDIS_VERSION,
+          steadyMs: () => rig.steadyMs(),
+        }),
+      () => {},
+    );
+    const users = threadUsers(rig.users, COMMANDS, rig.settings, access);
+    const slowLog = new SlowLog(rig.slowLog);
+    const makeContext: WorkerParts['makeContext'] = (own) =>
+      ({
+        ...own,
+        commands: COMMANDS,
+        scripting,
+        steadyMs: () => rig.steadyMs(),
+        thread,
+        control: { log() {}, logAt() {}, stuckError: () => null },
+        pushes,
+        replication: new StreamLog(createReplicationMemory(1, 'a'.repeat(40), 2 ** 22), () => {}),
+        cleanup,
+        commandStats: new CommandStats(createCommandStats(COMMANDS.byId.length, 1), 0),
+        errorStats: new ErrorStats(createErrorStats(1), 0),
+        latencyHistograms: new LatencyHistograms(createLatencyHistograms(COMMANDS.byId.length, 1), 0),
+        latencyEvents: new LatencyEvents(createLatencyEvents()),
+        topology: new SharedJson(new SharedArrayBuffer(64)),
+        shardLoads: new ShardLoads(createShardLoads(options.shards, 1), 0),
+        aclLog: new AclLog(rig.aclLog),
+        ownCounters: counters.own(0),
+        slowLog,
+        // a connection fills them, of which there is none here
+        sizeLogs: new SizeLogs(slowLog, slowLog, rig.settings, () => rig.nowMs),
+        hotKeys: new HotKeys(createHotKeys(1), 0, rig.settings, new HalfSipHash(1, 2), () => rig.nowMs),
+        settings: rig.settings,
+        databases: DATABASES,
+        clients,
+        spaces: access.spaces,
+        shards: options.shards,
+        nowMs: () => rig.nowMs,
+        monotonicMs: () => rig.nowMs,
+      }) as unknown as ServerContext;
+    const bells = access.doorbells;
+    const made = createWorker({
+      ...{
+        commands: COMMANDS,
+        shared: rig.shared,
+        access,
+        interests,
+        journals,
+        clients,
+        users,
+        pushes,
+        scripting,
+        cleanup,
+      },
+      ...{ args: this.args, reply: this.reply, counters: counters.own(0), makeContext },
+      random32: () => rig.random32(),
+      nowMs: () => rig.nowMs,
+      monotonicMs: () => rig.nowMs,
+      steadyMs: () => rig.steadyMs(),
+      scheduleBlocked() {},
+      awaitJournal() {},
+      fail: (error) => {
+        throw error;
+      },
+      facts: this.facts,
+      rings: {
+        worker,
+        to: rings[worker].map((memory, to) =>
+          to === worker ? null : new RingWriter(memory, bells[FIRST_WORKER + to], options.maxMessageBytes),
+        ),
+        from: rings.map((row, from) =>
+          from === worker ? null : new RingReader(row[worker], bells[FIRST_WORKER + from], options.maxMessageBytes),
+        ),
+        ringSelf() {},
+      },
+    });
+    made.ctx.maxBulkBytes = 2 ** 29;
+    this.executor = made.executor;
+    this.watches = made.watches;
+    this.blocked = made.blocked;
+    this.server = made.server;
+    this.dispatcher = made.dispatcher;
+    this.rig = rig;
+  }
+  private readonly rig: WorkerRig;
+
+  connect(): RigClient {
+    return new RigClient(this);
+  }
+
+  /** Sends one command; its reply, if it came at once, is the client's last, and is returned too. Null: it is parked. */
+  send(client: RigClient, ...words: (string | number | Buffer)[]): string | null {
+    const parts: Buffer[] = [Buffer.from(`*${words.length}\r\n`)];
+    for (const word of words) {
+      const bytes = Buffer.isBuffer(word) ? word : Buffer.from(String(word), 'latin1');
+      parts.push(Buffer.from(`$${bytes.length}\r\n`), bytes, Buffer.from('\r\n'));
+    }
+    const frame = Buffer.concat(parts);
+    this.reader.authenticated = true;
+    this.reader.read(frame, 0, frame.length, this.args);
+    this.executor.clockMs = this.rig.nowMs;
+    this.access.usage.advance(this.rig.nowMs);
+    const outcome = this.dispatcher.dispatch(client.session, this.args);
+    this.dispatcher.publish();
+    // the read buffer is used again for the next batch
+    frame.fill(0);
+    if (outcome !== ANSWERED) {
+      this.executor.batch.clear();
+      return null;
+    }
+    client.shown = this.shown();
+    client.stamps = this.takeTouched();
+    const text = this.reply.buf.toString('latin1', 0, this.reply.pos);
+    this.reply.rewind(0);
+    client.replies.push(text);
+    return text;
+  }
+
+  shown(): number[] {
+    const { shown, waits } = this.executor.batch;
+    return Array.from(shown, (position, shard) => (waits[shard] === 0 ? 0 : position));
+  }
+
+  takeTouched(): number[] {
+    const touched = [...this.executor.batch.touched.subarray(0, this.executor.batch.touchedCount)].sort();
+    this.executor.batch.clear();
+    return touched;
+  }
+}
+
+export class WorkerRig {
+  readonly shared: SharedMemory;
+  readonly journals: StubJournal[];
+  readonly workers: RigWorker[];
+  readonly settings = new SettingsStore(SettingsStore.create({}));
+  readonly slowLog = createSlowLog();
+  readonly aclLog = createAclLog();
+  readonly users = createUsers(2 ** 20);
+  readonly scripts = createScriptStore(2 ** 20);
+  readonly clients: ClientRecordsMemory;
+  readonly pubsub: PubsubMemory;
+  /** The latches as a thread sees them that is no worker. */
+  readonly outside: ShardAccess;
+  nowMs = 1_700_000_000_000;
+  /** What commands are timed with. */
+  steadyMs: () => number = () => performance.now();
+  private seed = 1;
+
+  constructor(options: RigOptions = {}) {
+    const full: Required<RigOptions> = {
+      workers: options.workers ?? 1,
+      shards: options.shards ?? 1,
+      hasRaft: options.hasRaft ?? false,
+      isCluster: options.isCluster ?? false,
+      arenaBytes: options.arenaBytes ?? 2 ** 28,
+      maxMessageBytes: options.maxMessageBytes ?? 2 ** 30,
+      journals: options.journals ?? (() => this.journals as unknown as Journal[]),
+    };
+    const { workers, shards } = full;
+    this.shared = createSharedMemory({
+      shards,
+      workers,
+      databases: DATABASES,
+      arenaBytes: full.arenaBytes,
+      hasRaft: full.hasRaft,
+      isCluster: full.isCluster,
+      hashKey: HASH_KEY,
+    });
+    this.journals = Array.from({ length: shards }, (_, shard) => new StubJournal(shard));
+    const rings = Array.from({ length: workers }, () =>
+      Array.from({ length: workers }, () => createRingMemory(RING_BYTES)),
+    );
+    this.clients = createClientRecords(workers, workers * 16);
+    this.pubsub = createPubsubMemory(workers, shards, 2 ** 20);
+    this.workers = rings.map((_, worker) => new RigWorker(this, worker, rings, full));
+    this.outside = new ShardAccess(this.shared, FIRST_WORKER + workers, FIRST_WORKER + workers);
+  }
+
+  random32(): number {
+    return (this.seed = (Math.imul(this.seed, 1664525) + 1013904223) >>> 0);
+  }
+
+  /** Lets all workers handle what they have, until nothing is under way between them. */
+  poll(): void {
+    for (let round = 0; round < 64; round++) for (const worker of this.workers) worker.dispatcher.poll();
+  }
+
+  /** By shard: the keys that `keyOf` has found so far. */
+  private readonly keys: string[][] = [];
+  private keyCount = 0;
+
+  /** A key of this shard. */
+  keyOf(shard: number, n = 0): string {
+    while (this.keys[shard]?.[n] === undefined) {
+      const key = Buffer.from(`k${this.keyCount++}`);
+      (this.keys[shardOfSlot(slotOf(key, 0, key.length), this.journals.length)] ??= []).push(key.toString());
+    }
+    return this.keys[shard][n];
+  }
+}

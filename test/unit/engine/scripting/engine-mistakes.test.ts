@@ -1,0 +1,45 @@
+import { expect, test } from 'vitest';
+import { CompiledEngine } from '../../../../src/engine/scripting/compiled-engine.ts';
+import { OUTCOME } from '../../../../src/engine/scripting/engine.ts';
+import { Args } from '../../../../src/resp/args.ts';
+import { ReplyWriter } from '../../../../src/resp/reply-writer.ts';
+
+const mistake = (): never => {
+  throw new TypeError('a mistake');
+};
+
+/** Runs a script on an engine whose server fails in all that it does. */
+function run(source: string, logged: string[] = []): number {
+  const log = (_: number, text: string) => void logged.push(text);
+  const engine = new CompiledEngine({
+    host: { call: mistake, runsOn: () => true, log, setReplicated() {}, allows: mistake, find: () => null },
+    version: '7.2.0',
+    steadyMs: () => 0,
+  });
+  engine.define('s', Buffer.from(source));
+  return engine.run('s', new Args(), 0, 0, new ReplyWriter());
+}
+
+test('a mistake of the engine ends the script only, and is logged', () => {
+  const logged: string[] = [];
+  expect(run("pcall(redis.acl_check_cmd, 'ping')", logged)).toBe(OUTCOME.failed);
+  expect(logged).toEqual([expect.stringContaining('TypeError: a mistake')]);
+});
+
+test('a mistake in a command passes through', () => {
+  expect(() => run("pcall(redis.call, 'ping')")).toThrow('a mistake');
+});
+
+test.each(["pcall(redis.call, 'ping')", "coroutine.resume(coroutine.create(function() redis.call('ping') end))"])(
+  'a stack that overflows inside of a command is no error that Lua can catch: %s',
+  (source) => {
+    const call = (): boolean => !call();
+    const engine = new CompiledEngine({
+      host: { call, runsOn: () => true, log() {}, setReplicated() {}, allows: () => true, find: () => null },
+      version: '7.2.0',
+      steadyMs: () => 0,
+    });
+    engine.define('s', Buffer.from(source));
+    expect(() => engine.run('s', new Args(), 0, 0, new ReplyWriter())).toThrow(RangeError);
+  },
+);

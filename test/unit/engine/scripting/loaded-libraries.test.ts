@@ -1,0 +1,89 @@
+import { expect, test } from 'vitest';
+import { CompiledEngine } from '../../../../src/engine/scripting/compiled-engine.ts';
+import { OUTCOME, type ScriptHost } from '../../../../src/engine/scripting/engine.ts';
+import { ScriptRuntime } from '../../../../src/engine/scripting/script-runtime.ts';
+import { createScriptStore, ScriptStore } from '../../../../src/engine/scripting/script-store.ts';
+import { Args } from '../../../../src/resp/args.ts';
+import { splitInline } from '../../../../src/resp/inline-request.ts';
+import { ReplyWriter } from '../../../../src/resp/reply-writer.ts';
+
+const NO_LIMIT = Number.POSITIVE_INFINITY;
+const SLOW = Buffer.from(
+  "#!lua name=slow\nfor i = 1, 2e5 do end redis.register_function('f', function() return 1 end)",
+);
+const CALL = new Args();
+splitInline(Buffer.from('f'), 0, 1, CALL);
+
+/** A worker whose clock moves by `tickMs` with each look at it. */
+class Thread {
+  readonly warnings: string[] = [];
+  readonly runtime: ScriptRuntime;
+  nowMs = 0;
+  tickMs: number;
+
+  constructor(memory: ReturnType<typeof createScriptStore>, tickMs: number, own: Partial<ScriptHost> = {}) {
+    this.tickMs = tickMs;
+    const host = {
+      call: () => true,
+      runsOn: () => true,
+      log() {},
+      setReplicated() {},
+      allows: () => true,
+      find: () => null,
+      ...own,
+    };
+    const steadyMs = (): number => (this.nowMs += this.tickMs);
+    const engine = new CompiledEngine({ host, version: '7.2.0', steadyMs });
+    this.runtime = new ScriptRuntime(
+      new ScriptStore(memory),
+      () => engine,
+      (text) => this.warnings.push(text),
+    );
+  }
+}
+
+test('only the load by a client has the timeout of 500 ms', () => {
+  const memory = createScriptStore(2 ** 20);
+  const [fast, slow] = [new Thread(memory, 0), new Thread(memory, 200)];
+  expect(slow.runtime.libraries.add(SLOW, false, NO_LIMIT)).toContain('FUNCTION LOAD timeout');
+  expect(fast.runtime.libraries.add(SLOW, false, NO_LIMIT)).toEqual({ name: 'slow' });
+  expect(slow.runtime.libraries.prepare(CALL, 0)).toMatchObject({ library: 'slow' });
+  // as a replica does it
+  expect(slow.runtime.libraries.add(SLOW, true, null)).toEqual({ name: 'slow' });
+});
+
+test('a load that fails is logged once, named by FCALL, and tried again', () => {
+  const thread = new Thread(createScriptStore(2 ** 20), 5000);
+  const { libraries } = thread.runtime;
+  thread.runtime.storeLibrary(SLOW);
+  expect(libraries.prepare(CALL, 0)).toMatch(/the library 'slow' could not be loaded: .*timeout/);
+  thread.nowMs += 1e7;
+  expect(libraries.prepare(CALL, 0)).toMatch(/could not be loaded/);
+  expect(thread.warnings).toEqual([expect.stringContaining("'slow' could not be loaded")]);
+  thread.nowMs += 1e7;
+  thread.tickMs = 0;
+  expect(libraries.prepare(CALL, 0)).toMatchObject({ library: 'slow' });
+  expect(libraries.errorOf('slow')).toBeUndefined();
+});
+
+test('a library of a file is kept even if its first line is wrong, and a full store is an error', () => {
+  const { runtime, warnings } = new Thread(createScriptStore(2 ** 20), 0);
+  const code = Buffer.from('#!js name=other\n');
+  runtime.storeLibrary(code);
+  runtime.libraries.sync();
+  expect(warnings).toEqual([expect.stringContaining("Engine 'js' not found")]);
+  expect(runtime.store.libraryPayloads()).toEqual([code]);
+  expect(() => runtime.storeLibrary(Buffer.concat([SLOW, Buffer.alloc(2 ** 20, ' ')]))).toThrow('no room');
+});
+
+test('a script that asks for INFO after a new library has come can still be stopped', () => {
+  const call: ScriptHost['call'] = (_, reply) => {
+    reply.integer(thread.runtime.figures().libraries);
+    return true;
+  };
+  const thread: Thread = new Thread(createScriptStore(2 ** 20), 1, { call, runsOn: () => false });
+  const { engine } = thread.runtime;
+  thread.runtime.storeLibrary(SLOW);
+  engine.define('s', Buffer.from("redis.call('info') for i = 1, 1e6 do end"));
+  expect(engine.run('s', new Args(), 0, 0, new ReplyWriter())).toBe(OUTCOME.stopped);
+});

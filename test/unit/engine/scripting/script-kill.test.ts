@@ -1,0 +1,13 @@
+import { expect, test } from 'vitest';
+import { createScriptStore, RUNS, ScriptStore } from '../../../../src/engine/scripting/script-store.ts';
+
+const THREAD = 2;
+
+test("of a script's first write and another thread's SCRIPT KILL only the earlier one succeeds", () => {
+  const memory = createScriptStore();
+  const [own, other] = [new ScriptStore(memory), new ScriptStore(memory)];
+  own.begin(THREAD, RUNS.script, 0);
+  expect([other.kill(THREAD), own.noteWrite(THREAD), own.isKilled(THREAD)]).toEqual([true, false, true]);
+  own.begin(THREAD, RUNS.script, 0);
+  expect([own.noteWrite(THREAD), other.kill(THREAD), own.isKilled(THREAD)]).toEqual([true, false, false]);
+});

@@ -1,0 +1,63 @@
+import { expect, test } from 'vitest';
+import { CompiledEngine } from '../../../../src/engine/scripting/compiled-engine.ts';
+import { OUTCOME } from '../../../../src/engine/scripting/engine.ts';
+import { Args } from '../../../../src/resp/args.ts';
+import { ReplyWriter } from '../../../../src/resp/reply-writer.ts';
+
+const PLACES = 400;
+
+test('a script that is stopped says so, wherever it is', () => {
+  let nowMs = 0;
+  const engine = new CompiledEngine({
+    host: { call: () => true, runsOn: () => false, log() {}, setReplicated() {}, allows: () => true, find: () => null },
+    version: '7.2.0',
+    steadyMs: () => ++nowMs,
+  });
+  const outcomes = new Map<number, number>();
+  for (let n = 0; n < PLACES; n++) {
+    // each moves the moment of the stop by some instructions
+    const loop = 'while true do coroutine.resume(coroutine.create(function() while true do end end)) end';
+    engine.define(`s${n}`, Buffer.from(`local n = 0 ${'n = n + 1 '.repeat(n)}${loop}`));
+    const outcome = engine.run(`s${n}`, new Args(), 0, 0, new ReplyWriter());
+    outcomes.set(outcome, (outcomes.get(outcome) ?? 0) + 1);
+  }
+  expect([...outcomes]).toEqual([[OUTCOME.stopped, PLACES]]);
+});
+
+test.each([
+  'table.sort({1, 2}, function() while true do end end)',
+  "pcall(string.find, ('a'):rep(500), ('a-'):rep(30) .. 'b')",
+  "pcall(redis.call, 'ping')",
+  "loadstring(('f()'):rep(1e5))",
+  "string.find(('a'):rep(1e5), ('a'):rep(1e4) .. 'b', 1, true)",
+])('it ends inside the library, and tells its line: %s', (line) => {
+  let nowMs = 0;
+  const engine = new CompiledEngine({
+    host: {
+      call: () => false,
+      runsOn: () => false,
+      log() {},
+      setReplicated() {},
+      allows: () => true,
+      find: () => null,
+    },
+    version: '7.2.0',
+    steadyMs: () => ++nowMs,
+  });
+  engine.define('s', Buffer.from(`\n\n${line}\nreturn 1`));
+  expect(engine.run('s', new Args(), 0, 0, new ReplyWriter())).toBe(
+    line.includes('redis') ? OUTCOME.ended : OUTCOME.stopped,
+  );
+  expect(engine.failure.line).toBe(3);
+});
+
+test('it ends while its result is converted', () => {
+  let nowMs = 0;
+  const engine = new CompiledEngine({
+    host: { call: () => true, runsOn: () => false, log() {}, setReplicated() {}, allows: () => true, find: () => null },
+    version: '7.2.0',
+    steadyMs: () => ++nowMs,
+  });
+  engine.define('s', Buffer.from('local t = {} for i = 1, 20 do t = {t, t} end return t'));
+  expect(engine.run('s', new Args(), 0, 0, new ReplyWriter())).toBe(OUTCOME.stopped);
+});

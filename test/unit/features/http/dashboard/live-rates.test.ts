@@ -1,0 +1,99 @@
+import { describe, expect, test } from 'vitest';
+import {
+  commandRates,
+  percentilesBetween,
+  sampleBetween,
+  shardRates,
+} from '../../../../../src/features/http/dashboard/page/live-rates.ts';
+import { RANGES, SampleHistory } from '../../../../../src/features/http/dashboard/page/sample-history.ts';
+import {
+  type Figures,
+  InfoFields,
+  type ServerSnapshot,
+} from '../../../../../src/features/http/dashboard/page/server-snapshot.ts';
+
+function snapshot(seconds: number, info: string[], figures: Partial<Figures> = {}): ServerSnapshot {
+  const empty = { runId: 'a', latency: [], shards: [], workers: [] };
+  return { timeMs: seconds * 1000, ...empty, ...figures, info: new InfoFields(info.join('\r\n')) };
+}
+
+describe('what happened between two snapshots', () => {
+  test('rates are per second, also if more time has passed', () => {
+    const before = snapshot(10, ['total_commands_processed:100', 'keyspace_hits:10', 'keyspace_misses:10']);
+    const now = snapshot(14, ['total_commands_processed:500', 'keyspace_hits:19', 'keyspace_misses:11']);
+    expect(sampleBetween(before, now)).toMatchObject({ commands: 100, hitRatio: 0.9, median: null });
+  });
+
+  test('after CONFIG RESETSTAT counters begin at 0 again', () => {
+    const before = snapshot(1, ['total_commands_processed:100000']);
+    expect(sampleBetween(before, snapshot(2, ['total_commands_processed:30'])).commands).toBe(30);
+  });
+
+  test('percentiles are those of the calls since the first snapshot', () => {
+    const before = snapshot(1, [], { latency: [[1000, 500]] });
+    const latency: [number, number][] = [
+      [1000, 501],
+      [2, 90],
+      [8, 9],
+    ];
+    expect(percentilesBetween(before, snapshot(2, [], { latency }), [0.5, 0.95, 0.999])).toEqual([2, 8, 1000]);
+  });
+
+  test('commands that took most time come first', () => {
+    const before = snapshot(0, ['cmdstat_get:calls=5,usec=10,rejected_calls=0,failed_calls=0']);
+    const now = snapshot(2, [
+      'cmdstat_get:calls=105,usec=210,rejected_calls=0,failed_calls=0',
+      'cmdstat_config|get:calls=2,usec=2000,rejected_calls=0,failed_calls=1',
+      'cmdstat_ping:calls=0,usec=0,rejected_calls=0,failed_calls=0',
+    ]);
+    expect(commandRates(before, now)).toEqual([
+      { name: 'CONFIG GET', calls: 1, errors: 0.5, meanMicros: 1000, load: 0.001 },
+      { name: 'GET', calls: 50, errors: 0, meanMicros: 2, load: 0.0001 },
+    ]);
+  });
+
+  test('a shard shows what its journal has not on stable storage', () => {
+    const shard = {
+      keys: 1,
+      bytes: 2,
+      latchWaits: 0,
+      busyMicros: 0,
+      journalHead: 9,
+      journalWritten: 9,
+      journalDurable: 4,
+    };
+    const later = { ...shard, latchWaits: 30, busyMicros: 500_000 };
+    const [rates] = shardRates(snapshot(0, [], { shards: [shard] }), snapshot(2, [], { shards: [later] }));
+    expect(rates).toEqual({ keys: 1, bytes: 2, load: 0.25, latchWaits: 15, unsynced: 5 });
+  });
+});
+
+describe('the history', () => {
+  test('keeps the newest samples of each range, with a gap where the server did not answer', () => {
+    const history = new SampleHistory();
+    const [minutes, hour] = RANGES;
+    for (let second = 0; second <= 1000; second++)
+      history.add(snapshot(second, [`total_commands_processed:${second * 7}`]));
+    expect(history.samples(minutes).length).toBe(301);
+    expect(history.samples(minutes).at(-1)).toMatchObject({ timeMs: 1_000_000, commands: 7 });
+    // one for each 12 seconds, then those of the last seconds
+    const times = history.samples(hour).map(({ timeMs }) => timeMs / 1000);
+    expect([times.length, times[0], times[82], times[83], times.at(-1)]).toEqual([87, 12, 996, 997, 1000]);
+    history.interrupt();
+    history.interrupt();
+    history.add(snapshot(1003, ['total_commands_processed:0']));
+    history.add(snapshot(1004, ['total_commands_processed:3']));
+    expect(
+      history
+        .samples(minutes)
+        .slice(-3)
+        .map(({ commands }) => commands),
+    ).toEqual([7, null, 3]);
+  });
+
+  test('begins anew when the clock of the server is set back', () => {
+    const history = new SampleHistory();
+    for (const second of [100, 101, 102, 50, 51]) history.add(snapshot(second, []));
+    expect(history.samples(RANGES[0]).map(({ timeMs }) => timeMs)).toEqual([51_000]);
+  });
+});

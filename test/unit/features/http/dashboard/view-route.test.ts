@@ -1,0 +1,22 @@
+import fc from 'fast-check';
+import { expect, test } from 'vitest';
+import { addressOf, type Route, routeOf, VIEWS } from '../../../../../src/features/http/dashboard/page/view-route.ts';
+
+test('an address leads back to its view, database and key, also if the name is no text', () => {
+  const route: fc.Arbitrary<Route> = fc.record({
+    view: fc.constantFrom(...VIEWS),
+    db: fc.nat(15),
+    key: fc.option(fc.uint8Array().map((bytes) => String.fromCharCode(...bytes))),
+  });
+  fc.assert(
+    fc.property(route, (one) => {
+      expect(routeOf(addressOf(one))).toEqual(one);
+    }),
+  );
+});
+
+test('unknown addresses lead to the overview', () => {
+  for (const address of ['', '#', '#/nothing', '#/nothing?db=x&bytes=%%']) {
+    expect(routeOf(address)).toEqual({ view: 'overview', db: 0, key: null });
+  }
+});

@@ -1,0 +1,103 @@
+import fc from 'fast-check';
+import { describe, expect, test } from 'vitest';
+import { JsonReplies } from '../../../../src/features/http/json-replies.ts';
+import { CommandError, type ReplyValue, readReplies, replyEnd } from '../../../../src/features/http/reply-values.ts';
+
+/** A reply as a value: strings are bulk strings, errors are errors. */
+function resp(value: ReplyValue): Buffer {
+  if (value === null) return Buffer.from('$-1\r\n');
+  if (typeof value === 'number') return Buffer.from(`:${value}\r\n`);
+  if (value instanceof CommandError) return Buffer.from(`-${value.message}\r\n`);
+  if (Array.isArray(value)) return Buffer.concat([Buffer.from(`*${value.length}\r\n`), ...value.map(resp)]);
+  const bytes = Buffer.from(value);
+  return Buffer.concat([Buffer.from(`$${bytes.length}\r\n`), bytes, Buffer.from('\r\n')]);
+}
+
+const inside = (value: ReplyValue): unknown =>
+  value instanceof CommandError ? value.message : Array.isArray(value) ? value.map(inside) : value;
+const whole = (value: ReplyValue): unknown =>
+  value instanceof CommandError ? { error: value.message } : { result: inside(value) };
+
+/** The text for replies that come in the given ranges, made in pieces of `piece` characters. */
+function textOf(json: JsonReplies, ranges: readonly Buffer[], piece: number): string {
+  let text = '';
+  for (const range of ranges) {
+    // the replies do not begin at the start of the buffer
+    json.give(Buffer.concat([Buffer.from('junk'), range]), 4, range.length + 4);
+    do text += json.next(piece);
+    while (!json.isDone && !json.isUsedUp);
+  }
+  expect(json.isDone).toBe(true);
+  return text;
+}
+
+const { value: anyReply } = fc.letrec<{ value: ReplyValue; list: ReplyValue[] }>((tie) => ({
+  value: fc.oneof(
+    { maxDepth: 4 },
+    fc.string({ unit: 'binary', maxLength: 20 }),
+    fc.integer(),
+    fc.constant(null),
+    fc.constant(new CommandError('ERR "quoted"')),
+    tie('list'),
+  ),
+  list: fc.array(tie('value'), { maxLength: 5 }),
+}));
+
+describe('replies as JSON', () => {
+  test('a single reply, in pieces of any length', () => {
+    fc.assert(
+      fc.property(anyReply, fc.integer({ min: 1, max: 50 }), (value, piece) => {
+        expect(JSON.parse(textOf(new JsonReplies(0, 0, false), [resp(value)], piece))).toEqual(whole(value));
+      }),
+    );
+  });
+
+  test('several replies, in ranges of any number', () => {
+    const groups = fc.array(fc.array(anyReply, { minLength: 1, maxLength: 4 }), { minLength: 1, maxLength: 4 });
+    fc.assert(
+      fc.property(groups, fc.integer({ min: 1, max: 50 }), (ranges, piece) => {
+        const all = ranges.flat();
+        const bytes = ranges.map((range) => Buffer.concat(range.map(resp)));
+        expect(JSON.parse(textOf(new JsonReplies(all.length, 1, false), bytes, piece))).toEqual(all.map(whole));
+      }),
+    );
+  });
+
+  test('the elements of the reply to EXEC', () => {
+    const values = [1, 'a', new CommandError('ERR x'), ['b', [new CommandError('ERR y')]], []];
+    const text = textOf(new JsonReplies(0, 1, false), [resp(values)], 10);
+    expect(JSON.parse(text)).toEqual(values.map(whole));
+  });
+
+  test('long strings keep their characters where they are cut', () => {
+    for (const shift of ['', 'a', 'ab', 'abc']) {
+      const value = shift + 'é✓😀"\n'.repeat(30_000);
+      expect(JSON.parse(textOf(new JsonReplies(0, 0, false), [resp([value, 'next'])], 1000))).toEqual({
+        result: [value, 'next'],
+      });
+      const encoded = JSON.parse(textOf(new JsonReplies(0, 0, true), [resp(value)], 1000)) as { result: string };
+      expect(Buffer.from(encoded.result, 'base64').toString()).toBe(value);
+    }
+  });
+
+  test('base64 leaves OK as it is', () => {
+    const text = textOf(new JsonReplies(3, 1, true), [Buffer.from('+OK\r\n+PONG\r\n$2\r\nOK\r\n')], 1000);
+    expect(JSON.parse(text)).toEqual([{ result: 'OK' }, { result: 'UE9ORw==' }, { result: 'T0s=' }]);
+  });
+});
+
+test('replies as values, and where they end', () => {
+  fc.assert(
+    fc.property(fc.array(anyReply, { maxLength: 5 }), (values) => {
+      const bytes = Buffer.concat(values.map(resp));
+      expect(readReplies(bytes, 0, bytes.length)).toEqual(values);
+      let pos = 0;
+      for (const value of values) {
+        const next = replyEnd(bytes, pos);
+        expect(next - pos).toBe(resp(value).length);
+        pos = next;
+      }
+      expect(pos).toBe(bytes.length);
+    }),
+  );
+});

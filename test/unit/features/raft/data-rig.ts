@@ -1,0 +1,86 @@
+/** The data of a Raft node in one thread: real commands, journals, cuts and applied rounds. */
+import { HalfSipHash } from '../../../../native-free-shm/half-siphash.ts';
+import { CommandContext } from '../../../../src/engine/api/command-context.ts';
+import { Executor } from '../../../../src/engine/dispatch/executor.ts';
+import { systemFiles } from '../../../../src/env/files.ts';
+import { RoundApplier } from '../../../../src/features/raft/data/round-applier.ts';
+import { MODE } from '../../../../src/features/raft/raft-memory.ts';
+import { RoundCutter } from '../../../../src/features/raft/round-cutter.ts';
+import { Journal } from '../../../../src/storage/journal/journal.ts';
+import { createJournalMemory } from '../../../../src/storage/journal/journal-memory.ts';
+import { FIRST_WORKER, STATE } from '../../../../src/storage/shard/shared-memory.ts';
+import { WorkerRig } from '../../engine/dispatch/worker-rig.ts';
+
+export const ALL = { first: 0, end: 2 };
+
+export class DataRig {
+  readonly memory;
+  readonly journals: Journal[];
+  readonly rig;
+  readonly worker;
+  readonly raft;
+  readonly client;
+  readonly cutter;
+  private readonly applier: RoundApplier;
+  private index = 0;
+
+  constructor(mode: number, shards = ALL.end) {
+    const memory = createJournalMemory(shards, { feedsRounds: true, blockBytes: 4096, chainBytes: 1 << 23 });
+    this.memory = memory;
+    this.journals = Array.from({ length: shards }, (_, shard) => new Journal(memory, shard, systemFiles));
+    this.rig = new WorkerRig({ shards, hasRaft: true, journals: () => this.journals });
+    this.worker = this.rig.workers[0];
+    this.raft = this.worker.access.raft!;
+    this.client = this.worker.connect();
+    this.cutter = new RoundCutter(memory, { first: 0, end: shards });
+    this.applier = new RoundApplier(this.replayExecutor(), (error) => {
+      throw error;
+    });
+    Object.assign(this.worker.server, { journals: this.journals, databases: this.rig.shared.databases });
+    this.worker.executor.ctx.keyChanges.isOn = true;
+    this.setMode(mode);
+  }
+
+  setMode(mode: number, region = 0): void {
+    this.raft.regions[region].mode = mode;
+    this.worker.access.setState(STATE.raft, mode !== MODE.leading || this.raft.count > 1);
+    this.worker.access.renewGeneration();
+  }
+
+  send(...words: (string | number)[]): string | null {
+    return this.worker.send(this.client, ...words);
+  }
+
+  cut(): Buffer | null {
+    return this.cutter.cut(++this.index, this.rig.nowMs);
+  }
+
+  commit(): void {
+    this.cutter.commit(this.index);
+  }
+
+  apply(round: Buffer | null, shards = ALL): boolean {
+    return this.applier.apply(round!, shards, this.rig.nowMs);
+  }
+
+  private replayExecutor(): Executor {
+    const { access, executor } = this.worker;
+    const { args, reply, counters, random32, listeners, scripting } = executor.ctx;
+    const ctx = Object.assign(new CommandContext({ ...access, args, reply, counters, random32 }), {
+      listeners,
+      scripting,
+    });
+    return new Executor({
+      interests: [],
+      ...{ ...access, ctx, commands: executor.commands, memory: executor.memory, journals: this.journals },
+      doorbell: access.doorbells[FIRST_WORKER],
+      hasher: new HalfSipHash(...this.rig.shared.hashKey),
+      nowMs: () => this.rig.nowMs,
+      steadyMs: () => this.rig.steadyMs(),
+      awaitJournal() {},
+      fail(error) {
+        throw error;
+      },
+    });
+  }
+}

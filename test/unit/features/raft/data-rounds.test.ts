@@ -1,0 +1,234 @@
+import { describe, expect, test, vi } from 'vitest';
+import { QuorumWaits } from '../../../../src/features/raft/data/quorum-waits.ts';
+import { MOST_AHEAD_MS } from '../../../../src/features/raft/data/round-applier.ts';
+import { BadRoundError, partsOfRound } from '../../../../src/features/raft/data-round.ts';
+import { MODE, READ_MODE, STATUS, TICKET } from '../../../../src/features/raft/raft-memory.ts';
+import { Args } from '../../../../src/resp/args.ts';
+import { RequestReader } from '../../../../src/resp/request-reader.ts';
+import { JournalWords } from '../../../../src/storage/journal/journal-memory.ts';
+import { frame } from '../../../support/resp-client.ts';
+import { DataRig } from './data-rig.ts';
+
+/** Keys of shard 0 and of shard 1. */
+const [A, B] = ['b', 'a'];
+const NIL = '$-1\r\n';
+
+function pair(): [leader: DataRig, follower: DataRig] {
+  const follower = new DataRig(MODE.following);
+  follower.client.session.readMode = READ_MODE.after;
+  return [new DataRig(MODE.leading), follower];
+}
+
+describe('a round', () => {
+  test('does not need the database of the round before', () => {
+    const [leader, follower] = pair();
+    leader.send('SELECT', 1);
+    leader.send('SET', A, 'first');
+    leader.cut();
+    leader.send('SET', A, 1);
+    leader.send('SELECT', 0);
+    leader.send('SET', A, 0);
+    follower.apply(leader.cut());
+    expect(leader.cut()).toBeNull();
+    expect(follower.send('GET', A)).toBe('$1\r\n0\r\n');
+    follower.send('SELECT', 1);
+    expect(follower.send('GET', A)).toBe('$1\r\n1\r\n');
+  });
+
+  test.each([1, 2])('has no write without those that it has seen: they come after reading %i of a head', (reading) => {
+    const leader = new DataRig(MODE.leading);
+    const { headLow } = new JournalWords(leader.memory, 0);
+    const load = Atomics.load;
+    let readings = 0;
+    const spy = vi.spyOn(Atomics, 'load').mockImplementation((words, index) => {
+      const value = load(words, index);
+      if (index === headLow && ++readings === reading) {
+        leader.send('SADD', A, 'x');
+        leader.send('SUNIONSTORE', B, A);
+      }
+      return value;
+    });
+    const round = leader.cut();
+    spy.mockRestore();
+    expect(partsOfRound(round!).map(({ shard }) => shard)).toEqual([0, 1]);
+  });
+
+  test('ends at the moment of a snapshot, and the next one has the rest', () => {
+    const [leader, follower] = pair();
+    leader.send('INCR', A);
+    leader.cutter.fence(leader.journals.map((journal) => journal.head()));
+    leader.send('INCR', A);
+    for (const count of [1, 2]) {
+      follower.apply(leader.cut());
+      expect(follower.send('GET', A)).toBe(`$1\r\n${count}\r\n`);
+    }
+  });
+
+  test('waits for all its latches, and skips the shards of other regions', () => {
+    const [leader, follower] = pair();
+    leader.send('MSET', A, 1, B, 1);
+    const round = leader.cut();
+    follower.rig.outside.latches[1].tryAcquire();
+    expect(follower.apply(round)).toBe(false);
+    follower.rig.outside.latches[1].release();
+    expect(follower.send('EXISTS', A, B)).toBe(':0\r\n');
+    follower.apply(round, { first: 1, end: 2 });
+    expect(follower.send('MGET', A, B)).toBe(`*2\r\n${NIL}$1\r\n1\r\n`);
+  });
+
+  test('is refused if it is cut short, or if a record fails', () => {
+    const [leader, follower] = pair();
+    leader.send('SET', A, 'text');
+    const round = leader.cut()!;
+    for (const length of [3, 12, round.length - 1])
+      expect(() => follower.apply(round.subarray(0, length))).toThrow(BadRoundError);
+    follower.apply(round);
+    leader.send('DEL', A);
+    leader.cut();
+    leader.send('INCR', A);
+    expect(() => follower.apply(leader.cut())).toThrow(`INCR "${A}" in database 0: ERR value is not an integer`);
+  });
+
+  test("brings the leader's time, within a bound", () => {
+    const [leader, follower] = pair();
+    leader.send('SET', A, 1, 'PX', 2 * MOST_AHEAD_MS);
+    leader.rig.nowMs += 1e9;
+    follower.apply(leader.cut());
+    expect(follower.send('PTTL', A)).toBe(`:${MOST_AHEAD_MS}\r\n`);
+  });
+});
+
+describe('a node that does not lead', () => {
+  test('hides an expired key, but keeps it for later rounds', () => {
+    const [leader, follower] = pair();
+    leader.send('SET', A, 1, 'PX', 10);
+    follower.apply(leader.cut());
+    follower.rig.nowMs += 1000;
+    expect(follower.send('GET', A)).toBe(NIL);
+    leader.send('PERSIST', A);
+    follower.apply(leader.cut());
+    expect(follower.send('GET', A)).toBe('$1\r\n1\r\n');
+    expect(follower.cut()).toBeNull();
+  });
+
+  test.each([MODE.paused, MODE.deposed, MODE.following])(
+    'runs no write that has waited for a latch: mode %i',
+    (mode) => {
+      const node = new DataRig(MODE.leading);
+      const { worker, rig } = node;
+      const clients = [worker.connect(), worker.connect(), worker.connect()];
+      rig.outside.latches[0].tryAcquire();
+      worker.send(clients[0], 'SET', A, 1);
+      worker.send(clients[1], 'EVAL', "redis.call('SET', KEYS[1], 1)", 1, A);
+      for (const words of [['MULTI'], ['SET', A, 1], ['EXEC']]) worker.send(clients[2], ...words);
+      node.setMode(mode);
+      rig.outside.latches[0].release();
+      rig.poll();
+      for (const { replies } of clients) expect(replies.at(-1)).toContain('CLUSTERDOWN');
+      expect(node.cut()).toBeNull();
+    },
+  );
+
+  test('hands no element to a blocked client, and breaks watches', () => {
+    const [leader, node] = [new DataRig(MODE.leading), new DataRig(MODE.leading)];
+    const blocked = node.worker.connect();
+    node.worker.send(blocked, 'BLPOP', A, 0);
+    node.send('WATCH', A);
+    node.setMode(MODE.following);
+    leader.send('RPUSH', A, 'x');
+    node.apply(leader.cut());
+    node.rig.poll();
+    expect(blocked.replies[0]).toMatch(/^-UNBLOCKED/);
+    node.setMode(MODE.leading);
+    expect([node.send('LLEN', A), node.send('MULTI'), node.send('EXEC')]).toEqual([':1\r\n', '+OK\r\n', '*-1\r\n']);
+  });
+});
+
+describe('with two regions', () => {
+  function divided(second: number): DataRig {
+    const node = new DataRig(MODE.leading);
+    node.send('MSET', A, 1, B, 1);
+    node.cut();
+    node.raft.assign(1, { first: 1, end: 2 });
+    node.setMode(second, 1);
+    return node;
+  }
+
+  test('nothing atomic uses both', () => {
+    const node = divided(MODE.leading);
+    const script = (call: string) => ['EVAL', `return redis.call(${call})`, 1, A];
+    const commands = [
+      ['MGET', A, B],
+      ['SWAPDB', 0, 1],
+      ['SORT', A, 'BY', 'w*'],
+      script(`'DEL', '${B}'`),
+      script("'FLUSHALL'"),
+    ];
+    for (const words of commands) expect(node.send(...words), words.join(' ')).toMatch(/^-CROSSSLOT/);
+    for (const words of [['WATCH', A], ['MULTI'], ['DEL', B]]) node.send(...words);
+    expect(node.send('EXEC')).toContain('CROSSSLOT');
+    expect(node.cut()).toBeNull();
+    expect(node.send('DBSIZE')).toBe(':2\r\n');
+  });
+
+  test('commands on the keyspace need both, or use the one that this node leads', () => {
+    const node = divided(MODE.following);
+    expect(node.send('FLUSHALL')).toMatch(/^-CLUSTERDOWN/);
+    node.worker.dispatcher.regionGate!.sharesKeyspace = true;
+    expect(node.send('DBSIZE')).toBe(':1\r\n');
+    expect(node.send('SCAN', 0)).toBe(`*2\r\n$1\r\n0\r\n*1\r\n$1\r\n${A}\r\n`);
+    node.send('FLUSHALL');
+    expect(partsOfRound(node.cut()!).map(({ shard }) => shard)).toEqual([0]);
+    expect(node.worker.access.spaces.map((ks) => ks.count(0))).toEqual([0, 1]);
+  });
+});
+
+describe('the replies of a batch', () => {
+  function batchOf(node: DataRig) {
+    const { executor, dispatcher } = node.worker;
+    const parts = { ...node, batch: executor.batch, steadyMs: () => 100, ringRaftThread() {}, countError() {} };
+    const run = (...words: string[]): void => {
+      const [bytes, args] = [frame(words), new Args()];
+      new RequestReader().read(bytes, 0, bytes.length, args);
+      dispatcher.dispatch(node.client.session, args);
+    };
+    return { waits: new QuorumWaits(parts), run };
+  }
+
+  test.each([
+    ['GET', READ_MODE.standard, 101, [0, 1]],
+    ['GET', READ_MODE.log, 101, [1, 0]],
+    ['GET', READ_MODE.lease, 101, [0, 0]],
+    ['GET', READ_MODE.lease, 100, [0, 1]],
+    ['GET', READ_MODE.stale, 100, [0, 1]],
+    ['DEL', READ_MODE.standard, 101, [0, 1]],
+    ['INCR', READ_MODE.standard, 0, [0, 0]],
+  ])('%s in mode %i with a lease until %i takes the tickets %j', (name, mode, leaseMs, tickets) => {
+    const node = new DataRig(MODE.leading);
+    const { waits, run } = batchOf(node);
+    const [region] = node.raft.regions;
+    node.client.session.readMode = mode;
+    region.status[STATUS.leaseUntilMs] = leaseMs;
+    run(name, A);
+    // the role under the latch counts
+    node.setMode(MODE.following);
+    expect(waits.areLost(waits.withTickets([]))).toBe(tickets.includes(1));
+    expect([region.newestTicket(TICKET.log), region.newestTicket(TICKET.index)]).toEqual(tickets);
+  });
+
+  test('get their own outcomes if only the first round was committed', () => {
+    const node = new DataRig(MODE.leading);
+    const { waits, run } = batchOf(node);
+    const { reply, executor } = node.worker;
+    run('INCR', A);
+    node.cut();
+    node.commit();
+    for (const words of [['INCR', A], ['PING'], ['LLEN', A], ['SETNX', A, '1']]) run(...words);
+    node.setMode(MODE.deposed);
+    const bytes = waits.withoutLost({
+      ...{ bytes: reply.buf.subarray(0, reply.pos), start: 0, wrote: true, written: new Int32Array() },
+      ...{ stamps: [0, node.journals[0].head()], places: executor.batch.replies!.copyPlaces() },
+    });
+    expect(String(bytes).match(/^\S+/gm)).toEqual([':1', '-UNKNOWN', '+PONG', '-TRYAGAIN', '-TRYAGAIN']);
+  });
+});

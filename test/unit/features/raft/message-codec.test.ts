@@ -1,0 +1,62 @@
+import fc from 'fast-check';
+import { expect, test } from 'vitest';
+import type { Message } from '../../../../src/features/raft/core/raft-types.ts';
+import {
+  BadMessageError,
+  decodeMessage,
+  encodeMessage,
+  regionOfMessage,
+} from '../../../../src/features/raft/message-codec.ts';
+import { dataRound } from './store-samples.ts';
+
+const ENVELOPE = { from: 1, to: 2, term: 3 };
+const ROUNDS = [dataRound(5, 2, 3), { ...dataRound(6, 3, 0), kind: 'split' as const }];
+const SAMPLES: Message[] = [
+  { ...ENVELOPE, kind: 'vote', isPreVote: true, isTransfer: false, lastIndex: 2 ** 53 - 1, lastTerm: 2 },
+  { ...ENVELOPE, kind: 'voted', isPreVote: false, isGranted: true },
+  { ...ENVELOPE, kind: 'append', previousIndex: 4, previousTerm: 2, committed: 1, number: 7, stamp: 8, rounds: ROUNDS },
+  { ...ENVELOPE, kind: 'appended', rejected: 4, index: 5, number: 6, stamp: 7 },
+  { ...ENVELOPE, kind: 'timeoutNow' },
+  { ...ENVELOPE, kind: 'transfer' },
+];
+const encode = (message: Message) => Buffer.concat(encodeMessage(9, message));
+
+test('messages have the bytes of version 1, and come back from them', () => {
+  expect(SAMPLES.map(encode).map(decodeMessage)).toEqual(SAMPLES);
+  expect(regionOfMessage(encode(SAMPLES[0]))).toBe(9);
+  expect(SAMPLES.map((message) => encode(message).toString('base64'))).toMatchInlineSnapshot(`
+    [
+      "AAkAAAAAAADwPwAAAAAAAABAAAAAAAAACEAAAAAAAADwPwAAAAAAAAAA////////P0MAAAAAAAAAQA==",
+      "AQkAAAAAAADwPwAAAAAAAABAAAAAAAAACEAAAAAAAAAAAAAAAAAAAPA/",
+      "AgkAAAAAAADwPwAAAAAAAABAAAAAAAAACEAAAAAAAAAQQAAAAAAAAABAAAAAAAAA8D8AAAAAAAAcQAAAAAAAACBAAAIAAAAAAAMAAAAAADUvMgMDAAAAAAAAAAAAAAA=",
+      "AwkAAAAAAADwPwAAAAAAAABAAAAAAAAACEAAAAAAAAAQQAAAAAAAABRAAAAAAAAAGEAAAAAAAAAcQA==",
+      "BAkAAAAAAADwPwAAAAAAAABAAAAAAAAACEA=",
+      "BQkAAAAAAADwPwAAAAAAAABAAAAAAAAACEA=",
+    ]
+  `);
+});
+
+test('an answer names a round that cannot be applied in eight further bytes', () => {
+  const answer: Message = { ...ENVELOPE, kind: 'appended', rejected: 4, index: 5, number: 6, stamp: 7, failedIndex: 2 };
+  expect(decodeMessage(encode(answer))).toEqual(answer);
+  expect(encode(answer).subarray(0, -8)).toEqual(encode(SAMPLES[3]));
+});
+
+test('changed or missing bytes give a well-formed message, or BadMessageError', () => {
+  const property = fc.property(
+    fc.constantFrom(...SAMPLES),
+    fc.nat(),
+    fc.nat(255),
+    fc.nat(200),
+    (sample, at, byte, end) => {
+      const bytes = encode(sample).subarray(0, end);
+      bytes[at % bytes.length] = byte;
+      try {
+        return encode(decodeMessage(bytes)).length === bytes.length;
+      } catch (error) {
+        return error instanceof BadMessageError;
+      }
+    },
+  );
+  fc.assert(property, { numRuns: 2000 });
+});

@@ -1,0 +1,151 @@
+/**
+ * Files in memory that promise as little as POSIX. At a loss of power, any part of the changes that were not synced survives: single sectors
+ * of writes, truncations, and changes of names.
+ */
+import { basename, dirname } from 'node:path';
+import { type Files, OPEN } from '../../../../src/env/files.ts';
+
+/** Small, so that short rounds tear. */
+const SECTOR_BYTES = 24;
+
+/** A value, and the changes to it since its last sync. Changes make new values. */
+class Unsynced<T> {
+  value: T;
+  private synced: T;
+  private changes: ((value: T) => T)[] = [];
+
+  constructor(value: T) {
+    this.value = this.synced = value;
+  }
+
+  change(change: (value: T) => T): void {
+    this.changes.push(change);
+    this.value = change(this.value);
+  }
+
+  sync(): void {
+    this.synced = this.value;
+    this.changes = [];
+  }
+
+  losePower(survives: () => boolean): void {
+    this.value = this.changes.filter(survives).reduce((value, change) => change(value), this.synced);
+    this.sync();
+  }
+}
+
+class File extends Unsynced<Buffer> {}
+class Folder extends Unsynced<Readonly<Record<string, File | Folder | undefined>>> {}
+
+function systemError(code: string): Error {
+  return Object.assign(new Error(code), { code });
+}
+
+export class ReorderingFiles implements Files {
+  /** Calls that may still change something. Below 0 the process is dead, and they throw. */
+  callsLeft = Number.POSITIVE_INFINITY;
+  /** Writes take this many sectors more, and then fail with ENOSPC. */
+  sectorsLeft = Number.POSITIVE_INFINITY;
+  private readonly root = new Folder({});
+  private readonly opened: File[] = [];
+
+  losePower(survives: () => boolean, entry: File | Folder = this.root): void {
+    entry.losePower(survives);
+    if (entry instanceof Folder)
+      for (const child of Object.values(entry.value)) if (child) this.losePower(survives, child);
+  }
+
+  private count(): void {
+    if (--this.callsLeft < 0) throw systemError('EIO');
+  }
+
+  private find(path: string): File | Folder | undefined {
+    return path === '/' ? this.root : (this.find(dirname(path)) as Folder | undefined)?.value[basename(path)];
+  }
+
+  private name(path: string, entry: File | Folder | undefined, oldPath = path): void {
+    this.count();
+    const change = { [basename(oldPath)]: undefined, [basename(path)]: entry };
+    (this.find(dirname(path)) as Folder).change((names) => ({ ...names, ...change }));
+  }
+
+  open(path: string, mode: number): number {
+    if (this.exists(path) === (mode === OPEN.create)) throw systemError(this.exists(path) ? 'EEXIST' : 'ENOENT');
+    if (mode === OPEN.create) this.name(path, new File(Buffer.alloc(0)));
+    return this.opened.push(this.find(path) as File) - 1;
+  }
+
+  close(fd: number): void {
+    delete this.opened[fd];
+  }
+
+  size(fd: number): number {
+    return this.opened[fd].value.length;
+  }
+
+  readAt(fd: number, buf: Uint8Array, offset: number, length: number, position: number): number {
+    return this.opened[fd].value.subarray(position, position + length).copy(buf, offset);
+  }
+
+  writeAt(fd: number, buf: Uint8Array, offset: number, length: number, position: number): number {
+    return this.writePartsAt(fd, [buf.subarray(offset, offset + length)], position);
+  }
+
+  writePartsAt(fd: number, parts: Uint8Array[], position: number): number {
+    this.count();
+    const bytes = Buffer.concat(parts);
+    for (let done = 0; done < bytes.length; ) {
+      if (this.sectorsLeft-- <= 0) throw systemError('ENOSPC');
+      const at = position + done;
+      const sector = bytes.subarray(done, done + SECTOR_BYTES - (at % SECTOR_BYTES));
+      const end = at + sector.length;
+      this.opened[fd].change((old) => Buffer.concat([old], Math.max(old.length, end)).fill(sector, at, end));
+      done += sector.length;
+    }
+    return bytes.length;
+  }
+
+  truncate(fd: number, bytes: number): void {
+    this.count();
+    this.opened[fd].change((old) => old.subarray(0, bytes));
+  }
+
+  syncData(fd: number): void {
+    this.count();
+    this.opened[fd].sync();
+  }
+
+  syncFolder(path: string): void {
+    this.count();
+    this.find(path)!.sync();
+  }
+
+  /** Within one folder. */
+  rename(from: string, to: string): void {
+    this.name(to, this.find(from), from);
+  }
+
+  link(from: string, to: string): void {
+    this.name(to, this.find(from));
+  }
+
+  remove(path: string): void {
+    if (this.exists(path)) this.name(path, undefined);
+  }
+
+  removeFolder(path: string): void {
+    this.remove(path);
+  }
+
+  exists(path: string): boolean {
+    return this.find(path) !== undefined;
+  }
+
+  list(path: string): string[] {
+    return Object.keys(this.find(path)?.value ?? {}).filter((name) => this.exists(`${path}/${name}`));
+  }
+
+  makeFolder(path: string): void {
+    if (!this.exists(path)) this.name(path, new Folder({}));
+  }
+}

@@ -1,0 +1,151 @@
+/**
+ * A store is killed, or loses power, at a random call of the system. It must open, and show the state before the interrupted step, after it, or
+ * a log between the two. `npm run raft:store` runs it for longer.
+ */
+import assert from 'node:assert';
+import fc from 'fast-check';
+import { test } from 'vitest';
+import { readWhole } from '../../../../src/env/files.ts';
+import type { Round } from '../../../../src/features/raft/core/raft-types.ts';
+import { restoreLog } from '../../../../src/features/raft/driver/restore-log.ts';
+import type { FileStore } from '../../../../src/features/raft/store/file-store.ts';
+import { adopt, append, dataRound, FOLDER, newFiles, openStore, roundsOf } from './store-samples.ts';
+
+const RUNS = Number(process.env['STORE_RUNS'] ?? 80);
+const STEPS = 60;
+
+interface State {
+  readonly term: number;
+  readonly snapshot: number;
+  /** Behind the snapshot. */
+  readonly rounds: readonly Round[];
+}
+
+/** The state that a step leads to, and the step. */
+type Step = [State, () => void];
+
+class Run {
+  private readonly files = newFiles();
+  private store = openStore(this.files);
+  private state: State = { term: 0, snapshot: 0, rounds: [] };
+  /** Rounds up to here are never dropped. */
+  private committed = 0;
+  private lastTerm = 0;
+  /** By region, from 1. */
+  private readonly forks: State[] = [];
+  private seed: number;
+
+  constructor(seed: number) {
+    this.seed = seed;
+  }
+
+  private below(limit: number): number {
+    this.seed = (Math.imul(this.seed, 1664525) + 1013904223) >>> 0;
+    return Math.floor((this.seed / 2 ** 32) * limit);
+  }
+
+  private stateOf(store: FileStore): State {
+    restoreLog(store, () => {});
+    const snapshot = store.snapshot?.head.index ?? 0;
+    if (store.snapshot) assert.equal(String(readWhole(this.files, store.snapshot.path)), `data at ${snapshot}`);
+    return { term: store.vote.term, snapshot, rounds: roundsOf(store, snapshot + 1) };
+  }
+
+  private nextStep(): Step {
+    const { store, state, files } = this;
+    const term = ++this.lastTerm;
+    const least = Math.max(this.committed, state.snapshot);
+    const index = least + this.below(store.lastIndex - least + 1);
+    const upToIndex = state.rounds.slice(0, index - state.snapshot);
+    const added = Array.from({ length: 1 + this.below(4) }, (_, i) =>
+      dataRound(store.lastIndex + 1 + i, term, this.below(3) * 21),
+    );
+    const installed = index + 1 + this.below(3);
+    const appends: Step = [{ ...state, rounds: [...state.rounds, ...added] }, () => append(store, ...added)];
+    const steps: Step[] = [
+      ...[appends, appends, appends, appends, appends],
+      [appends[0], () => this.appendOnFullDisk(added)],
+      [state, () => store.seal()],
+      [{ ...state, term }, () => store.saveVote({ term, votedFor: 1 })],
+      [{ ...state, rounds: upToIndex }, () => store.dropAfter(index)],
+      [state, () => store.compact(state.snapshot, this.below(3) * 100)],
+      [{ ...state, snapshot: installed, rounds: [] }, () => this.install(installed, term)],
+      [state, () => this.fork(index, { ...state, term: 0, rounds: upToIndex })],
+    ];
+    const rest = state.rounds.slice(upToIndex.length);
+    if (upToIndex.length > 0)
+      steps.push([
+        { ...state, snapshot: index, rounds: rest },
+        () => adopt(files, store, index, upToIndex.at(-1)!.term),
+      ]);
+    return steps[this.below(steps.length)];
+  }
+
+  private appendOnFullDisk(rounds: Round[]): void {
+    this.files.sectorsLeft = this.below(6);
+    this.store.append(rounds, (error) => {
+      this.files.sectorsLeft = Number.POSITIVE_INFINITY;
+      if (error !== null) throw error;
+    });
+  }
+
+  private install(index: number, term: number): void {
+    adopt(this.files, this.store, index, term);
+    this.store.resetLog(index);
+  }
+
+  private fork(index: number, state: State): void {
+    this.committed = index;
+    this.store.fork(this.forks.push(state), index);
+  }
+
+  step(): void {
+    const { files, forks } = this;
+    const [next, run] = this.nextStep();
+    const crashes = this.below(3) === 0;
+    const forksBefore = forks.length;
+    if (crashes) files.callsLeft = this.below(this.below(2) === 0 ? 4 : 16);
+    try {
+      run();
+      this.state = next;
+    } catch (error) {
+      if (files.callsLeft >= 0 && (error as NodeJS.ErrnoException).code !== 'ENOSPC') throw error;
+    }
+    if (!crashes) return;
+    const wasInterrupted = files.callsLeft < 0;
+    this.restart(wasInterrupted ? next : this.state);
+    if (wasInterrupted && forks.length > forksBefore && !files.exists(`${FOLDER}/region-${forks.length}`)) forks.pop();
+  }
+
+  private restart(next: State): void {
+    const { files, state } = this;
+    files.callsLeft = Number.POSITIVE_INFINITY;
+    const odds = this.below(6);
+    // otherwise only the process has died, and the power may go later
+    if (odds < 5) files.losePower(() => this.below(5) < odds);
+    this.store = openStore(files);
+    const found = this.stateOf(this.store);
+    const [shorter, longer = shorter] = [state, next]
+      .filter(({ snapshot }) => snapshot === found.snapshot)
+      .sort((a, b) => a.rounds.length - b.rounds.length);
+    // two torn writes can complete a vote between the two, of which no other node has heard
+    assert(state.term <= found.term && found.term <= next.term, 'the vote is lost');
+    assert(shorter !== undefined, 'the snapshot is lost');
+    assert.deepEqual(found.rounds, longer.rounds.slice(0, Math.max(found.rounds.length, shorter.rounds.length)));
+    this.state = found;
+  }
+
+  finish(): void {
+    this.restart(this.state);
+    for (const [i, state] of this.forks.entries()) assert.deepEqual(this.stateOf(openStore(this.files, i + 1)), state);
+  }
+}
+
+test('a store keeps what it has confirmed, and brings back nothing that it has dropped', () => {
+  const property = fc.property(fc.noShrink(fc.noBias(fc.nat())), (seed) => {
+    const run = new Run(seed);
+    for (let i = 0; i < STEPS; i++) run.step();
+    run.finish();
+  });
+  fc.assert(property, { numRuns: RUNS });
+});

@@ -1,0 +1,44 @@
+/** Stores over files in memory, and what tests put into them. */
+import { writeSynced } from '../../../../src/env/files.ts';
+import type { Round } from '../../../../src/features/raft/core/raft-types.ts';
+import { FileStore, prepareNewFolder } from '../../../../src/features/raft/store/file-store.ts';
+import { blockingDisk } from '../../../../src/features/raft/store/store-disk.ts';
+import { ReorderingFiles } from './reordering-files.ts';
+
+export const FOLDER = '/raft';
+export const REGION = '/raft/region-0';
+export const SALT = 0x1234;
+
+export function newFiles(): ReorderingFiles {
+  const files = new ReorderingFiles();
+  prepareNewFolder(files, FOLDER);
+  return files;
+}
+
+export function openStore(files: ReorderingFiles, region = 0, segmentBytes = 200): FileStore {
+  const disk = blockingDisk(files, (from, to) => files.link(from, to));
+  return new FileStore({ disk, folder: FOLDER, salt: SALT, segmentBytes: () => segmentBytes }, region);
+}
+
+export function dataRound(index: number, term = 1, length = 10): Round {
+  return { index, term, kind: 'data', bytes: Buffer.alloc(length, `${index}/${term} `) };
+}
+
+export function append(store: FileStore, ...rounds: Round[]): void {
+  store.append(rounds, (error) => {
+    if (error !== null) throw error;
+  });
+}
+
+export function roundsOf(store: FileStore, first = store.firstIndex): Round[] {
+  const rounds: Round[] = [];
+  while (first + rounds.length <= store.lastIndex)
+    rounds.push(...store.read(first + rounds.length, store.lastIndex, 100));
+  return rounds;
+}
+
+export function adopt(files: ReorderingFiles, store: FileStore, index: number, term: number): void {
+  const path = store.newSnapshotPath();
+  writeSynced(files, path, Buffer.from(`data at ${index}`));
+  store.adoptSnapshot(path, { index, term, members: { nodes: [] }, shards: { first: 0, end: 2 } });
+}

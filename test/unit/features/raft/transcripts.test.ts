@@ -1,0 +1,7 @@
+/** To add a story, write its commands into a file, run this test with `--update`, and check the output by hand. */
+import { expect, test } from 'vitest';
+import { playTranscript, TRANSCRIPTS, transcriptPath } from '../../../simulation/raft-transcripts/transcript.ts';
+
+test.each(TRANSCRIPTS)('%s', async (name) => {
+  await expect(playTranscript(name).actual).toMatchFileSnapshot(transcriptPath(name));
+});

@@ -1,0 +1,25 @@
+import { afterEach, expect, test } from 'vitest';
+import {
+  allocate,
+  BYTES_PER_MEASUREMENT,
+  heapBytes,
+  isHeapFull,
+  resetLimits,
+  run,
+} from '../../../../src/lua/runtime/limits.ts';
+
+const { mostHeapBytes } = run;
+afterEach(() => {
+  run.mostHeapBytes = mostHeapBytes;
+  resetLimits();
+});
+
+test('a script that needs little goes on when others have filled the heap beyond its limit', () => {
+  const ofOthers = new Array(16 * 1024 * 1024).fill(0);
+  run.mostHeapBytes = heapBytes() * 0.7;
+  resetLimits();
+  expect(isHeapFull()).toBe(false);
+  allocate(BYTES_PER_MEASUREMENT + 1);
+  expect(() => allocate(run.mostHeapBytes)).toThrow(expect.objectContaining({ value: 'not enough memory' }));
+  ofOthers.length = 0;
+});

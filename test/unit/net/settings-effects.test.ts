@@ -1,9 +1,0 @@
-import { expect, test } from 'vitest';
-import { applySettings, type SettingsTargets } from '../../../src/net/settings-effects.ts';
-
-test('after EXEC, the acceptor is asked to listen as the settings say', () => {
-  let asked = 0;
-  const targets = { listen: () => asked++ } as unknown as SettingsTargets;
-  expect(applySettings(['timeout', 'port', 'tls-port', 'bind'], targets)).toBe(null);
-  expect(asked).toBe(3);
-});

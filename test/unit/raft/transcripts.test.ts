@@ -1,7 +1,0 @@
-/** To add a story, write its commands into a file, run this test with `--update`, and check the output by hand. */
-import { expect, test } from 'vitest';
-import { playTranscript, TRANSCRIPTS, transcriptPath } from '../../raft/transcripts/transcript.ts';
-
-test.each(TRANSCRIPTS)('%s', async (name) => {
-  await expect(playTranscript(name).actual).toMatchFileSnapshot(transcriptPath(name));
-});

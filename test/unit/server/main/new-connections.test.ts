@@ -1,0 +1,94 @@
+import type { Socket } from 'node:net';
+import { expect, test } from 'vitest';
+import type { Heartbeats } from '../../../../native-free-shm/heartbeats.ts';
+import type { SettingsStore } from '../../../../src/config/settings-store.ts';
+import { systemClock } from '../../../../src/env/clock.ts';
+import { NewConnections } from '../../../../src/server/main/new-connections.ts';
+import { createShardOwners, ShardOwners } from '../../../../src/storage/shard/shard-owners.ts';
+import { FIRST_WORKER, PROCESS } from '../../../../src/storage/shard/shared-memory.ts';
+
+function setUp(workers: number, maxclients: number, serving = workers) {
+  const owners = new ShardOwners(createShardOwners(1, workers));
+  const stuck = new Set<number>();
+  const process = new Int32Array(PROCESS.finished + FIRST_WORKER + workers);
+  const heartbeats = {
+    ageMs: (thread: number) => (stuck.has(thread - FIRST_WORKER) ? 1000 : 0),
+  } as unknown as Heartbeats;
+  const settings = { flag: () => false, number: () => maxclients } as unknown as SettingsStore;
+  const sent: (number | string)[] = [];
+  const connections = new NewConnections({
+    ...{
+      settings,
+      clock: systemClock,
+      workers,
+      access: { process, heartbeats, owners },
+      counters: new Float64Array(8),
+    },
+    serving: () => serving,
+    isOpen: () => true,
+    workerOfNode: (node) => node,
+    send: (worker) => sent.push(worker),
+    denyTls: (worker, _socket, text) => sent.push(worker, text),
+  });
+  const socket = { on() {}, write: (text: string) => sent.push(text) } as unknown as Socket;
+  /** Where the next `count` connections go. */
+  const connect = (count: number) => {
+    for (let i = 0; i < count; i++) connections.accept(socket, 'tcp');
+    return sent.splice(0);
+  };
+  const close = (worker: number) => process[PROCESS.finished + FIRST_WORKER + worker]++;
+  return { connections, connect, close, stuck };
+}
+
+test('connections wait until clients are served', () => {
+  const { connections, connect } = setUp(2, 10);
+  expect(connect(3)).toEqual([]);
+  expect(connections.waiting).toBe(3);
+  connections.acceptAll();
+  expect(connect(0)).toEqual([0, 1, 0]);
+});
+
+test('the worker with the fewest open connections gets the next one, up to maxclients', () => {
+  const { connections, connect, close } = setUp(3, 4);
+  connections.acceptAll();
+  expect(connect(5)).toEqual([0, 1, 2, 0, '-ERR max number of clients reached\r\n']);
+  close(1);
+  expect(connect(1)).toEqual([1]);
+});
+
+test('a stuck worker gets none, unless all are stuck', () => {
+  const { connections, connect, stuck } = setUp(3, 10);
+  connections.acceptAll();
+  stuck.add(0);
+  expect(connect(3)).toEqual([1, 2, 1]);
+  stuck.add(1).add(2);
+  expect(connect(1)).toEqual([0]);
+  stuck.delete(1);
+  expect(connect(1)).toEqual([1]);
+});
+
+test('plain connections go to the serving workers, and to another one if those are stuck', () => {
+  const { connections, connect, stuck } = setUp(3, 10, 1);
+  connections.acceptAll();
+  expect(connect(2)).toEqual([0, 0]);
+  stuck.add(0);
+  expect(connect(2)).toEqual([1, 1]);
+});
+
+test('a connection that moves counts for its new worker, which is in service and not stuck', () => {
+  const { connections, connect, stuck } = setUp(2, 10);
+  connections.acceptAll();
+  connect(2);
+  expect(connections.pass(0, 1)).toBe(1);
+  expect(connect(2)).toEqual([0, 0]);
+  expect(connections.pass(0, 2)).toBe(0);
+  stuck.add(1);
+  expect(connections.pass(0, 1)).toBe(0);
+  expect(connections.open).toBe(4);
+});
+
+test('many connections begin on all workers', () => {
+  const { connections, connect } = setUp(3, 100, 1);
+  connections.acceptAll();
+  expect(connect(20).slice(15)).toEqual([0, 1, 2, 1, 2]);
+});

@@ -1,0 +1,119 @@
+/** The decisions of `connection-routing slot`, against a model in which connections have steady loads. */
+import fc from 'fast-check';
+import { describe, expect, test } from 'vitest';
+import { ClientTraffic, NO_HOME } from '../../../../src/engine/api/client-traffic.ts';
+import { planMoves } from '../../../../src/server/main/move-plan.ts';
+import { ServingWorkers } from '../../../../src/server/main/serving-workers.ts';
+
+const WORKERS = 4;
+
+interface Client {
+  worker: number;
+  readonly load: number;
+  readonly home: number;
+}
+
+const countsOf = (clients: Client[]): number[] =>
+  Array.from({ length: WORKERS }, (_, at) => clients.filter(({ worker }) => worker === at).length);
+
+/** Plans and makes the moves of one round. Returns their number. */
+function round(clients: Client[], serving: number, isContended = true): number {
+  const reports = countsOf(clients).map((active, at) => {
+    const movable = clients.map((client, id) => ({ ...client, id })).filter(({ worker }) => worker === at);
+    const busy = movable.reduce((sum, { load }) => sum + load, 0);
+    return { busy, cpu: busy, isContended, active, local: 0, movable };
+  });
+  const moves = planMoves(reports, serving);
+  for (const { id, from, to } of moves) {
+    expect(clients[id].worker).toBe(from);
+    clients[id].worker = to;
+  }
+  return moves.length;
+}
+
+const some = (count: number, worker: number, load: number, home = NO_HOME): Client[] =>
+  Array.from({ length: count }, () => ({ worker, load, home }));
+
+describe('moves', () => {
+  test('no worker passes its fair share, and a steady load comes to rest on the serving workers', () => {
+    const client = fc.record({
+      worker: fc.nat(WORKERS - 1),
+      load: fc.integer({ min: 1, max: 20 }).map((n) => n ** 2 / 1000),
+      home: fc.integer({ min: -1, max: WORKERS - 1 }),
+    });
+    fc.assert(
+      fc.property(
+        fc.array(client, { maxLength: 24, size: 'max' }),
+        fc.integer({ min: 1, max: WORKERS }),
+        (start, serving) => {
+          const clients = structuredClone(start);
+          const fair = Math.ceil(clients.length / serving);
+          for (let rounds = 0; rounds < 12; rounds++) {
+            const before = countsOf(clients);
+            round(clients, serving);
+            expect(countsOf(clients).every((count, at) => count <= Math.max(before[at], fair))).toBe(true);
+          }
+          expect(round(clients, serving)).toBe(0);
+          expect(clients.filter(({ worker }) => worker >= serving)).toEqual([]);
+        },
+      ),
+      { numRuns: Number(process.env['ROUTING_RUNS'] ?? 300) },
+    );
+  });
+
+  test('a busy worker spreads its connections in one round', () => {
+    const clients = some(48, 0, 0.02);
+    round(clients, 4);
+    expect(countsOf(clients)).toEqual([12, 12, 12, 12]);
+  });
+
+  test('a crowded worker gives connections away although all are saturated', () => {
+    const clients = [...some(37, 0, 1 / 37), ...[1, 2, 3].flatMap((worker) => some(1, worker, 1))];
+    round(clients, 4);
+    expect(countsOf(clients)[0]).toBeLessThanOrEqual(16);
+  });
+
+  test('two heavy connections part, even if the counts are even', () => {
+    const clients = [...some(2, 0, 0.45), ...some(2, 1, 0.01)];
+    round(clients, 2);
+    expect(clients[0].worker).not.toBe(clients[1].worker);
+  });
+
+  test('connections go home only when latches are contended', () => {
+    const clients = [...some(3, 0, 0.1, 1), ...some(3, 1, 0.1, 0)];
+    expect(round(clients, 2, false)).toBe(0);
+    round(clients, 2);
+    expect(clients.map(({ worker }) => worker)).toEqual([1, 1, 1, 0, 0, 0]);
+  });
+});
+
+describe('serving workers', () => {
+  /** The count after each phase of [rounds, busy, cores]. */
+  function countsAfter(...phases: [number, number, number][]): number[] {
+    const serving = new ServingWorkers();
+    return phases.map(([rounds, busy, cores]) => {
+      for (let i = 0; i < rounds; i++) serving.update({ busy, cores }, 8);
+      return serving.count;
+    });
+  }
+
+  test('grow after two busy rounds, shrink after ten quiet ones, and stay in between', () => {
+    expect(countsAfter([1, 1, 99], [1, 1, 99], [9, 1.5, 99], [1, 1.5, 99], [50, 2.2, 99], [10, 0, 99])).toEqual([
+      1, 8, 8, 3, 3, 1,
+    ]);
+  });
+
+  test('leave the cores that clients on this machine use', () => {
+    expect(countsAfter([50, 1, 1.1], [2, 1, 3], [50, 3, 2.5], [10, 3, 1.1])).toEqual([1, 3, 3, 1]);
+  });
+});
+
+test('a connection has a home after it has kept to one owner for a while', () => {
+  const traffic = new ClientTraffic();
+  const estimates = [80, 80, 80, 80, 60, 80].map((share) => {
+    traffic.note(0, 100 - share);
+    traffic.note(2, share);
+    return traffic.estimateHome();
+  });
+  expect(estimates).toEqual([NO_HOME, NO_HOME, NO_HOME, 2, NO_HOME, NO_HOME]);
+});

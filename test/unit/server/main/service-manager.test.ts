@@ -1,0 +1,40 @@
+import { mkdtempSync, openSync, readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterEach, expect, test, vi } from 'vitest';
+import { loadSettings } from '../../../../src/config/settings-parser.ts';
+import { SettingsStore, type SettingValues } from '../../../../src/config/settings-store.ts';
+import { Log } from '../../../../src/engine/stats/log.ts';
+import { ServiceManager } from '../../../../src/server/main/service-manager.ts';
+
+const folder = mkdtempSync(join(tmpdir(), 'skein-manager-'));
+afterEach(() => {
+  vi.useRealTimers();
+  vi.unstubAllEnvs();
+  rmSync(folder, { recursive: true });
+});
+
+test('while a large data set is loaded, systemd hears that the server still works', () => {
+  const messages = join(folder, 'messages');
+  vi.useFakeTimers();
+  vi.stubEnv('NOTIFY_SOCKET', '/somewhere');
+  // a file takes the messages as the socket would
+  vi.stubEnv('SKEIN_NOTIFY_FD', String(openSync(messages, 'a')));
+  const nothing = Buffer.alloc(0);
+  const sources = { readFile: () => nothing, readStdin: () => nothing, listFiles: () => [], cwd: folder };
+  const { values } = loadSettings(['--supervised', 'auto'], { ...sources, directory: (path) => path });
+  const settings = new SettingsStore(SettingsStore.create(Object.fromEntries(values) as unknown as SettingValues, ''));
+  const manager = new ServiceManager(settings, new Log(1, Date.now, () => {}));
+  manager.loading();
+  vi.advanceTimersByTime(25_000);
+  manager.ready();
+  vi.advanceTimersByTime(25_000);
+  expect(readFileSync(messages, 'utf8').split('\n')).toEqual([
+    'STATUS=Skein is loading...',
+    'EXTEND_TIMEOUT_USEC=30000000',
+    'EXTEND_TIMEOUT_USEC=30000000',
+    'STATUS=Ready to accept connections',
+    'READY=1',
+    '',
+  ]);
+});

@@ -1,0 +1,48 @@
+/** Journals are written out at the end of the process, also if another thread is in the middle of a write. */
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, expect, test } from 'vitest';
+import { OPEN, systemFiles } from '../../../../src/env/files.ts';
+import { writeOutJournals } from '../../../../src/server/persistence/journal-write-out.ts';
+import { Journal } from '../../../../src/storage/journal/journal.ts';
+import {
+  createJournalMemory,
+  JournalWords,
+  openJournal,
+  POLICY,
+} from '../../../../src/storage/journal/journal-memory.ts';
+
+const folder = mkdtempSync(join(tmpdir(), 'skein-write-out-'));
+afterAll(() => rmSync(folder, { recursive: true, force: true }));
+
+function setUp() {
+  const memory = createJournalMemory(2, { blockBytes: 4096, chainBytes: 65536 });
+  for (let shard = 0; shard < 2; shard++) {
+    const fd = systemFiles.open(join(folder, `file-${shard}-${performance.now()}`), OPEN.create);
+    openJournal(memory, shard, { position: 0, fd, fileBytes: 0, salt: 1, policy: POLICY.no });
+    const journal = new Journal(memory, shard, systemFiles);
+    journal.begin(0);
+    journal.command(0, 1);
+    journal.argText('PING');
+    journal.publish();
+  }
+  return { memory, words: new JournalWords(memory, 0) };
+}
+
+test('everything is written', () => {
+  const { memory } = setUp();
+  expect(writeOutJournals(memory)).toBe(true);
+  for (let shard = 0; shard < 2; shard++) expect(new Journal(memory, shard, systemFiles).undrained()).toBe(false);
+});
+
+test('a thread that is in a write is waited for, but not for ever; the other shards are written at once', () => {
+  const { memory, words } = setUp();
+  Atomics.store(words.i32, words.drain, 1);
+  const begun = performance.now();
+  expect(writeOutJournals(memory)).toBe(false);
+  const tookMs = performance.now() - begun;
+  expect(tookMs).toBeGreaterThan(900);
+  expect(tookMs).toBeLessThan(3000);
+  expect(new Journal(memory, 1, systemFiles).undrained()).toBe(false);
+});

@@ -1,0 +1,262 @@
+/**
+ * RDB files of servers that are newer than Redis 7.2: what can be read arrives, in any number of shards, and what cannot is refused
+ * with a word about what to do. `skein check` says the same as the load.
+ */
+import { existsSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { describe, expect, test } from 'vitest';
+import { DamageError, UnknownDataError } from '../../../../src/storage/files/damage.ts';
+import { RDB_OPCODE, RDB_TYPE } from '../../../../src/storage/keyspace/rdb-types.ts';
+import { Crc64 } from '../../../../src/storage/types/crc64.ts';
+import { RdbWriter } from '../../../../src/storage/types/rdb-writer.ts';
+import { listpackOf, ziplistOf } from '../../../compat/old-forms.ts';
+import { PROJECT_FOLDER } from '../../../support/server-command.ts';
+import { InProcess } from '../../commands/in-process.ts';
+import { load, survey } from './rdb-in-process.ts';
+
+const LATER_MS = 4_000_000_000_123;
+
+type Write = (out: RdbWriter) => void;
+
+function fileOf(signature: string, write: Write): Buffer {
+  const out = new RdbWriter();
+  out.text(signature);
+  write(out);
+  out.byte(RDB_OPCODE.eof);
+  const crc = new Crc64();
+  crc.update(out.buf, 0, out.pos);
+  const sum = Buffer.alloc(8);
+  crc.writeTo(sum, 0);
+  return Buffer.concat([out.buf.subarray(0, out.pos), sum]);
+}
+
+/** Some keys with the same value, so that each shard has one. */
+function eachKey(out: RdbWriter, code: number, write: Write): void {
+  for (const key of KEYS) {
+    out.byte(code);
+    out.stringText(key);
+    write(out);
+  }
+}
+
+const KEYS = Array.from({ length: 8 }, (_, i) => `key ${i}`);
+const bytes = (out: RdbWriter, content: Buffer): void => out.string(content, 0, content.length);
+const texts = (out: RdbWriter, ...all: string[]): void => {
+  for (const text of all) out.stringText(text);
+};
+const plain: Write = (out) => {
+  out.byte(RDB_TYPE.string);
+  texts(out, 'after', 'value');
+};
+
+describe('fields with deadlines', () => {
+  const FORMS: [name: string, signature: string, code: number, write: Write][] = [
+    [
+      'of release candidates of Redis 7.4',
+      'REDIS0012',
+      22,
+      (out) => {
+        out.length(2);
+        out.length(LATER_MS);
+        texts(out, 'timed', 'a');
+        out.length(0);
+        texts(out, 'lasting', 'b');
+      },
+    ],
+    [
+      'of the same in a listpack',
+      'REDIS0012',
+      23,
+      (out) => bytes(out, listpackOf(['timed', 'a', LATER_MS, 'lasting', 'b', 0])),
+    ],
+    [
+      'of Redis 7.4',
+      'REDIS0012',
+      24,
+      (out) => {
+        out.millis(LATER_MS);
+        out.length(2);
+        out.length(1);
+        texts(out, 'timed', 'a');
+        out.length(0);
+        texts(out, 'lasting', 'b');
+      },
+    ],
+    [
+      'of Redis 8 in a listpack',
+      'REDIS0013',
+      25,
+      (out) => {
+        out.millis(LATER_MS);
+        bytes(out, listpackOf(['timed', 'a', LATER_MS, 'lasting', 'b', 0]));
+      },
+    ],
+    [
+      'of Valkey 9',
+      'VALKEY080',
+      22,
+      (out) => {
+        out.length(2);
+        texts(out, 'timed', 'a');
+        out.millis(LATER_MS);
+        texts(out, 'lasting', 'b');
+        out.millis(-1);
+      },
+    ],
+  ];
+
+  test.each(FORMS)('%s', (_, signature, code, write) => {
+    const { server } = load(
+      fileOf(signature, (out) => {
+        eachKey(out, code, write);
+        plain(out);
+      }),
+    );
+    for (const key of KEYS) {
+      expect(server.run('HGET', key, 'timed')).toBe('$1\r\na\r\n');
+      expect(server.run('HPEXPIRETIME', key, 'FIELDS', 2, 'timed', 'lasting')).toBe(`*2\r\n:${LATER_MS}\r\n:-1\r\n`);
+    }
+    expect(server.run('GET', 'after')).toBe('$5\r\nvalue\r\n');
+  });
+
+  test.each(FORMS)('%s, as a payload of RESTORE, which is journalled for Redis 7.0', (_, signature, code, write) => {
+    const out = new RdbWriter();
+    out.byte(code);
+    write(out);
+    out.sealPayload(0, Number(signature.slice(-3)));
+    const server = new InProcess();
+    expect(server.run('RESTORE', 'h', 0, Buffer.from(out.buf.subarray(0, out.pos)))).toBe('+OK\r\n');
+    expect(server.run('HPEXPIRETIME', 'h', 'FIELDS', 1, 'timed')).toBe(`*1\r\n:${LATER_MS}\r\n`);
+    const [record] = server.effects();
+    const payload = Buffer.from(record.slice(record.indexOf(' 0 ', 10) + 3).replace(/ REPLACE$/, ''), 'latin1');
+    expect(payload.readUInt16LE(payload.length - 10)).toBe(10);
+  });
+});
+
+describe('what stands between the keys', () => {
+  test('slots of a cluster, what modules have stored, libraries of release candidates', () => {
+    const { server, loaded } = load(
+      fileOf('REDIS0012', (out) => {
+        out.byte(RDB_OPCODE.slotInfo);
+        for (const n of [7517, 1, 0]) out.length(n);
+        out.byte(RDB_OPCODE.moduleAux);
+        // the name in nine times six bits, then ten bits of a version
+        const letters = [...'scdtype00'].map((c) => BigInt(ALPHABET.indexOf(c)));
+        out.bigLength((letters.reduce((all, letter) => (all << 6n) | letter, 0n) << 10n) | 1n);
+        for (const n of [2, 1, 1, 5, 2, 6]) out.length(n);
+        out.length(3);
+        out.raw(Buffer.alloc(4), 0, 4);
+        out.length(4);
+        out.double(1.5);
+        out.length(5);
+        texts(out, 'state');
+        out.length(0);
+        out.byte(RDB_OPCODE.functionPreGa);
+        texts(out, 'lib', 'LUA');
+        out.length(1);
+        texts(out, 'what it is for', "redis.register_function('one', function() return 1 end)");
+        plain(out);
+      }),
+    );
+    expect(server.run('GET', 'after')).toBe('$5\r\nvalue\r\n');
+    expect(server.run('FCALL', 'one', 0)).toBe(':1\r\n');
+    expect(loaded.modules).toEqual(['scdtype00']);
+  });
+
+  const ALPHABET = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_';
+});
+
+describe('what is not known is refused, with advice', () => {
+  const value: Write = (out) => texts(out, 'x');
+  const MODULE = (out: RdbWriter): void => out.bigLength(0n);
+  const keyOf =
+    (code: number, write: Write): Write =>
+    (out) =>
+      eachKey(out, code, write);
+  test.each<[string, string, Write, RegExp]>([
+    ['a newer version of Redis', 'REDIS0015', plain, /RDB version 15 is not known.*aof-use-rdb-preamble no/],
+    ['a newer version of Valkey', 'VALKEY099', plain, /RDB version 99 of Valkey is not known.*aof-use-rdb-preamble no/],
+    ["Valkey's version behind the other signature", 'REDIS0080', plain, /RDB version 80 is not known/],
+    [
+      'a form of Redis 8',
+      'REDIS0014',
+      keyOf(28, value),
+      /form 28 are not known \(key 'key 0'\).*aof-use-rdb-preamble no/,
+    ],
+    ['a form of Redis in a file of Valkey', 'VALKEY080', keyOf(24, value), /form 24 of Valkey are not known/],
+    ['a value of a module', 'REDIS0011', keyOf(7, MODULE), /module type AAAAAAAAA \(key 'key 0'\).*delete such keys/],
+    ['slots on the move', 'VALKEY080', (out) => out.byte(243), /slots were being moved.*Save again/],
+  ])('%s', (_, signature, write, message) => {
+    const files = fileOf(signature, write);
+    expect(() => survey(files)).toThrow(UnknownDataError);
+    expect(() => load(files)).toThrow(message);
+  });
+
+  test('damage is another matter', () => {
+    expect(() => load(fileOf('REDIS0012', (out) => eachKey(out, 23, value)))).toThrow(DamageError);
+  });
+});
+
+describe('values that stock Redis loads', () => {
+  test('a score of -0 in a ziplist or listpack stays one, in every copy', () => {
+    for (const [code, list] of [
+      [RDB_TYPE.sortedSetZiplist, ziplistOf(['a', '-0', 'b', 0, 'c', '-0'])],
+      [RDB_TYPE.sortedSetListpack, listpackOf(['a', '-0', 'b', 0, 'c', '-0'])],
+    ] as const) {
+      const { server } = load(fileOf('REDIS0010', (out) => eachKey(out, code, (to) => bytes(to, list))));
+      for (const key of KEYS) {
+        server.run('COPY', key, 'copy', 'REPLACE');
+        for (const name of [key, 'copy'])
+          expect(server.run('ZRANGE', name, 0, -1, 'WITHSCORES').replaceAll(/\$\d\r\n|\r\n$/g, '')).toBe(
+            '*6\r\na\r\n-0\r\nb\r\n0\r\nc\r\n-0',
+          );
+      }
+    }
+  });
+
+  test('a stream whose stored length is not that of its entries', () => {
+    const source = new InProcess();
+    for (const id of ['1-1', '2-1', '3-1']) source.run('XADD', 's', id, 'f', 'v');
+    const reply = Buffer.from(source.run('DUMP', 's'), 'latin1');
+    const payload = reply.subarray(reply.indexOf('\r\n') + 2, -12);
+    // number of nodes, id and bytes of the only one, then the length
+    const at = payload.indexOf(Buffer.from([3, 3, 1]), 1);
+    expect(at).toBeGreaterThan(0);
+    payload[at] = 7;
+    const { server } = load(
+      fileOf('REDIS0010', (out) => eachKey(out, payload[0], (to) => to.raw(payload, 1, payload.length))),
+    );
+    for (const key of KEYS) {
+      expect(server.run('XLEN', key)).toBe(':3\r\n');
+      expect(server.run('XRANGE', key, '-', '+')).toBe(source.run('XRANGE', 's', '-', '+'));
+    }
+  });
+});
+
+const SAMPLES = join(PROJECT_FOLDER, '../shared/data/foreign-files');
+const ARE_THERE = existsSync(SAMPLES);
+
+describe.runIf(ARE_THERE)(`files of other projects${ARE_THERE ? '' : ` (skipped: there is no ${SAMPLES})`}`, () => {
+  test('load', () => {
+    const loaded = (name: string) => load(readFileSync(join(SAMPLES, name))).server;
+    expect(loaded('cluster_slot_info.rdb').run('GET', 'abc')).toBe('$3\r\nabc\r\n');
+    for (const name of ['hash_with_expire_v12.rdb', 'hash_lp_with_hexpire_v12.rdb']) {
+      const server = loaded(name);
+      expect(server.run('HMGET', 'myhash', 'field1', 'field2', 'field3')).toMatch(
+        /value1\r\n.*\r\nvalue2\r\n.*\r\nvalue3/,
+      );
+      expect(server.run('HPEXPIRETIME', 'myhash', 'FIELDS', 3, 'field1', 'field2', 'field3')).toMatch(
+        /^\*3\r\n:703687441\d{5}\r\n:703687441\d{5}\r\n:-1\r\n$/,
+      );
+    }
+    const ofValkey = loaded('valkey_hash2_with_hfe.rdb');
+    expect(ofValkey.run('HMGET', 'hash2-hfe', 'F1', 'F2', 'F3')).toBe('*3\r\n$2\r\nV1\r\n$2\r\nV2\r\n$2\r\nV3\r\n');
+    expect(ofValkey.run('HPEXPIRETIME', 'hash2-hfe', 'FIELDS', 1, 'F3')).toBe('*1\r\n:-1\r\n');
+    expect(loaded('zset_zl_v6.rdb').run('ZMSCORE', 'myzset', 'a3', 'a4', 'a5')).toBe(
+      '*3\r\n$2\r\n-0\r\n$2\r\n-0\r\n$1\r\n0\r\n',
+    );
+    const streams = loaded('dump-stream.rdb');
+    const count = streams.run('XRANGE', 'test', '-', '+').match(/^\*\d+/)![0];
+    expect(streams.run('XLEN', 'test')).toBe(`:${count.slice(1)}\r\n`);
+  });
+});

@@ -1,0 +1,157 @@
+/** Everything that can be told of the keys of an in-process server, and the ways in which they are stored and come back. */
+
+import { DurabilityRules } from '../../../../src/engine/api/durability-rules.ts';
+import { createSaveState } from '../../../../src/engine/stats/save-state.ts';
+import type { Files } from '../../../../src/env/files.ts';
+import { saveInto } from '../../../../src/server/persistence/background-save.ts';
+import { dumpKeyspace, type RecordSink } from '../../../../src/server/persistence/keyspace-dump.ts';
+import { rdbLoadSteps } from '../../../../src/storage/files/rdb-load.ts';
+import type { SavedUsage } from '../../../../src/storage/files/snapshot-writer.ts';
+import { FIRST_WORKER, SHARD_F64 } from '../../../../src/storage/shard/shared-memory.ts';
+import { decodeReply, type Reply, ReplyError } from '../../../support/reply-reader.ts';
+import type { InProcess, JournalRecord } from '../../commands/in-process.ts';
+import { MemoryFiles } from '../journal/memory-files.ts';
+
+const FOLDER = 'folder';
+const FILE = 'dump.rdb';
+/** Where `save` leaves its file. */
+export const SAVED = `${FOLDER}/${FILE}`;
+/** How a stream's nodes are cut is no part of its state, and files in the form of 7.0 do not say when a consumer got something. */
+export const LEFT_OUT: ReadonlySet<Reply> = new Set(['radix-tree-keys', 'radix-tree-nodes', 'active-time']);
+/** Nor do journals, as those of Redis, say when a consumer asked. */
+export const LEFT_OUT_OF_JOURNALS: ReadonlySet<Reply> = new Set([...LEFT_OUT, 'seen-time']);
+const WHOLE_KEYSPACE: ReadonlySet<string> = new Set(['swapdb', 'flushdb', 'flushall']);
+
+export function call(server: InProcess, ...words: (string | number | Buffer)[]): Reply {
+  return decodeReply(Buffer.from(server.run(...words), 'latin1'));
+}
+
+/** As `call`, where an error is none of the answers that may come. */
+export function must(server: InProcess, ...words: (string | number | Buffer)[]): Reply {
+  const reply = call(server, ...words);
+  if (reply instanceof ReplyError) throw new Error(`${words.join(' ').slice(0, 200)}: ${reply.message}`);
+  return reply;
+}
+
+/** A reply without the fields that are left out, and their values. */
+function withoutFields(reply: Reply, names: ReadonlySet<Reply>): Reply {
+  if (!Array.isArray(reply)) return reply;
+  return reply
+    .filter((_, i) => !names.has(reply[i]) && !names.has(reply[i - 1]))
+    .map((item) => withoutFields(item, names));
+}
+
+/** What is asked about a key, of Redis as well. The last one fails for all but streams. */
+export function questionsAbout(key: string): string[][] {
+  return [
+    ['TYPE', key],
+    ['PEXPIRETIME', key],
+    ['DEBUG', 'DIGEST-VALUE', key],
+    ['XINFO', 'STREAM', key, 'FULL', 'COUNT', '0'],
+  ];
+}
+
+/** The answers as text, without the fields `leftOut`. */
+export function stateFrom(answers: readonly Reply[], leftOut: ReadonlySet<Reply>): string {
+  const facts = answers.map((answer) => (answer instanceof ReplyError ? null : withoutFields(answer, leftOut)));
+  return JSON.stringify(facts, (_, value) => (typeof value === 'bigint' ? String(value) : value));
+}
+
+/** What a key of the selected database is, in every detail that commands can see but those `leftOut`. */
+export function stateOfKey(server: InProcess, key: string, leftOut = LEFT_OUT): string {
+  const facts = questionsAbout(key).map((words) => call(server, ...words));
+  if (facts[0] === 'hash') {
+    const fields = (must(server, 'HKEYS', key) as string[]).sort();
+    // the last ones may have lapsed, and nobody came by since
+    facts.push(fields, fields.length > 0 ? must(server, 'HPEXPIRETIME', key, 'FIELDS', fields.length, ...fields) : 0);
+  }
+  return stateFrom(facts, leftOut);
+}
+
+/** The state of every key: `db key` → state. */
+export function stateOf(server: InProcess, leftOut = LEFT_OUT): Map<string, string> {
+  const states = new Map<string, string>();
+  for (let db = 0; db < server.shared.databases; db++) {
+    must(server, 'SELECT', db);
+    for (const key of (must(server, 'KEYS', '*') as string[]).sort())
+      states.set(`${db} ${key}`, stateOfKey(server, key, leftOut));
+  }
+  must(server, 'SELECT', 0);
+  return states;
+}
+
+/** A snapshot of all shards, as SAVE and BGREWRITEAOF write it. */
+export function save(server: InProcess, usage: SavedUsage | null = null): MemoryFiles {
+  const { shared, access } = server;
+  const files = new MemoryFiles();
+  const databases = Array.from({ length: shared.databases }, (_, db) => db);
+  for (const snapshot of access.snapshots) snapshot.begin();
+  const { problem } = saveInto(files, {
+    shared,
+    thread: FIRST_WORKER + 1,
+    files: [{ shards: access.spaces.map((_, i) => i), folder: FOLDER, workingName: 'temp.rdb', finalName: FILE }],
+    roots: access.spaces.map((space) => databases.map((db) => space.root(db))),
+    deadlines: access.spaces.map((space) => databases.map((db) => space.deadlines.count(db))),
+    saves: createSaveState(0),
+    rules: '',
+    libraries: [],
+    usage,
+    packs: true,
+    forStock: false,
+    withChecksum: true,
+    aux: [],
+  });
+  if (problem !== '') throw new Error(problem);
+  return files;
+}
+
+/** Loads a file into an empty server, as two threads do: each takes its shards and steps over the rest. Throws DamageError where it is refused. */
+export function load(server: InProcess, files: Files, path = SAVED): void {
+  const { spaces, latches, shardOfSlot } = server.access;
+  for (const part of [0, 1]) {
+    const steps = rdbLoadSteps(path, {
+      files,
+      spaces,
+      shardOfSlot,
+      latches,
+      hasher: spaces[0].hasher,
+      owns: (shard) => shard % 2 === part,
+      nowMs: 0,
+      clockMs: server.nowMs,
+      library() {},
+      progress() {},
+    });
+    while (!steps.next().done);
+  }
+}
+
+/** The records that make what is there, as CONFIG SET appendonly yes writes them. */
+export function recordsOf(server: InProcess): JournalRecord[] {
+  const records: JournalRecord[] = [];
+  server.access.spaces.forEach((space, shard) => {
+    const words = (): string[] => records[records.length - 1].words;
+    const journal = {
+      command: (db: number) => void records.push({ shard, db, words: [] }),
+      argText: (text: string) => void words().push(text),
+      arg: (buf: Buffer, start: number, end: number) => void words().push(buf.toString('latin1', start, end)),
+      argNumber: (n: number) => void words().push(String(n)),
+    };
+    dumpKeyspace(space, { journal, next() {} } as unknown as RecordSink, new DurabilityRules(''));
+  });
+  return records;
+}
+
+/** Runs records as a start does, for which no time passes; none may fail. */
+export function replay(server: InProcess, records: readonly JournalRecord[]): void {
+  const { nowMs } = server;
+  server.nowMs = 0;
+  for (const { f64 } of server.access.headers) f64[SHARD_F64.newestMs] = 0;
+  for (const { shard, db, words } of records) {
+    // stands in the journals of all shards
+    if (shard > 0 && WHOLE_KEYSPACE.has(words[0].toLowerCase())) continue;
+    must(server, 'SELECT', db);
+    must(server, ...words);
+  }
+  must(server, 'SELECT', 0);
+  server.nowMs = nowMs;
+}

@@ -1,0 +1,125 @@
+/**
+ * Every state that commands can reach is written, loaded, copied and journalled, and is the same afterwards. Random commands make the
+ * states; what is saved is loaded at once, so that a save that could not be loaded fails here.
+ *
+ *   PROPERTY_SEED=random STORED_STATE_RUNS=5000 npx vitest run test/unit/storage/files/stored-states.test.ts     longer, with other commands
+ */
+import fc from 'fast-check';
+import { expect, test } from 'vitest';
+import type { Words } from '../../../e2e/differential/arbitrary-parts.ts';
+import { EMPTIED_NODE, LIMITS, type Limits, stateCommands } from '../../../e2e/differential/state-arbitraries.ts';
+import { InProcess } from '../../commands/in-process.ts';
+import { keyInShard, shardOf } from '../../commands/seed-keys.ts';
+import {
+  call,
+  LEFT_OUT_OF_JOURNALS,
+  load,
+  must,
+  recordsOf,
+  replay,
+  save,
+  stateOf,
+  stateOfKey,
+} from './stored-state.ts';
+
+const RUNS = Number(process.env['STORED_STATE_RUNS'] ?? 80);
+const SHARDS = 2;
+const OTHER_SHARDS = 3;
+const MOST_COMMANDS = 40;
+const DATABASES = 3;
+
+const servers = new Map<string, InProcess>();
+
+/** An empty server, as late as the others; it is used again under the same name. */
+function empty(name: string, shards: number, limits: Limits): InProcess {
+  let server = servers.get(name);
+  if (server === undefined) {
+    const options = { shards, databases: DATABASES, replays: name === 'replayed' };
+    server = new InProcess({ ...options, settings: { 'enable-debug-command': 'yes' } });
+    servers.set(name, server);
+  }
+  server.nowMs = Math.max(...[...servers.values()].map(({ nowMs }) => nowMs));
+  must(server, 'SELECT', 0);
+  must(server, 'FLUSHALL');
+  must(server, 'CONFIG', 'SET', ...limits);
+  server.records();
+  return server;
+}
+
+/** Runs the commands; now and then some milliseconds pass. */
+function play(server: InProcess, commands: readonly Words[]): void {
+  commands.forEach((words, i) => {
+    if (i % 5 === 4) server.nowMs += 3;
+    expect(server.run(...words), words.join(' ')).not.toMatch(/internal error/);
+  });
+  must(server, 'SELECT', 0);
+}
+
+/** DUMP and RESTORE, COPY and RENAME of every key in database 0, within its shard and to another one. */
+function expectCopied(server: InProcess, other: InProcess): void {
+  for (const key of must(server, 'KEYS', '*') as string[]) {
+    const state = stateOfKey(server, key);
+    const deadline = Math.max(Number(must(server, 'PEXPIRETIME', key)), 0);
+    const payload = Buffer.from(must(server, 'DUMP', key) as string, 'latin1');
+    must(other, 'RESTORE', key, deadline, payload, 'ABSTTL');
+    expect(stateOfKey(other, key), 'RESTORE').toBe(state);
+
+    const shard = shardOf(server, key);
+    const near = keyInShard(server, shard, 'near');
+    const far = keyInShard(server, (shard + 1) % SHARDS, 'far');
+    expect([call(server, 'COPY', key, near), call(server, 'COPY', key, far)]).toEqual([1, 1]);
+    expect([stateOfKey(server, near), stateOfKey(server, far)], 'COPY').toEqual([state, state]);
+    must(server, 'RENAME', far, near);
+    expect(stateOfKey(server, near), 'RENAME').toBe(state);
+    must(server, 'DEL', near);
+  }
+}
+
+const limits = fc.constantFrom(...LIMITS);
+/** Commands, the limits under which they run, and those under which it is read what they have left. */
+const run = fc.tuple(stateCommands(MOST_COMMANDS, { newerCommands: true, newerStates: true }), limits, limits);
+
+test('every state that commands can reach survives saving, journalling and copying', {
+  timeout: 3_600_000,
+}, () => {
+  const property = fc.property(run, ([commands, before, after]) => {
+    const server = empty('first', SHARDS, before);
+    play(server, commands);
+    const state = stateOf(server);
+
+    const loaded = empty('loaded', OTHER_SHARDS, after);
+    load(loaded, save(server));
+    expect(stateOf(loaded), 'a snapshot').toEqual(state);
+
+    const journalled = stateOf(server, LEFT_OUT_OF_JOURNALS);
+    for (const [name, records] of [
+      ['the journal of the commands', server.records()],
+      ['a journal of what is there', recordsOf(server)],
+    ] as const) {
+      const replayed = empty('replayed', SHARDS, after);
+      replay(replayed, records);
+      expect(stateOf(replayed, LEFT_OUT_OF_JOURNALS), name).toEqual(journalled);
+      expect(replayed.run('DEBUG', 'CHECK')).toBe('+OK\r\n');
+    }
+
+    expectCopied(server, empty('restored', OTHER_SHARDS, after));
+    // and it can be worked with like what was saved
+    must(server, 'CONFIG', 'SET', ...after);
+    for (const one of [server, loaded]) play(one, commands);
+    expect(stateOf(loaded), 'a snapshot, after more commands').toEqual(stateOf(server));
+    for (const one of [server, loaded]) expect(one.run('DEBUG', 'CHECK')).toBe('+OK\r\n');
+  });
+  fc.assert(property, { numRuns: RUNS, examples: LIMITS.map((some) => [[EMPTIED_NODE, some, some]]) });
+});
+
+test('what records use was used when they were loaded', () => {
+  const server = empty('first', SHARDS, LIMITS[0]);
+  play(server, EMPTIED_NODE);
+  must(server, 'XGROUP', 'CREATE', 'x:1', 'g', 0);
+  must(server, 'XGROUP', 'CREATECONSUMER', 'x:1', 'g', 'alice');
+  const replayed = new InProcess({ shards: SHARDS, replays: true });
+  replay(replayed, server.records());
+  replayed.nowMs += 7000;
+  expect(must(replayed, 'OBJECT', 'IDLETIME', 'x:1')).toBe(7);
+  expect(must(replayed, 'XINFO', 'CONSUMERS', 'x:1', 'g')).toEqual([expect.arrayContaining(['idle', 7000])]);
+});

@@ -1,0 +1,60 @@
+import { describe, expect, test } from 'vitest';
+import { parseCliOptions } from '../../../../src/tools/cli/cli-options.ts';
+import { CLI_USAGE } from '../../../../src/tools/cli/cli-usage.ts';
+import { isSecret } from '../../../../src/tools/cli/history-file.ts';
+import { parseServerUri } from '../../../../src/tools/cli/server-uri.ts';
+
+const parse = (args: string, env: Record<string, string> = {}) =>
+  parseCliOptions(args.split(' '), { env, isTerminal: false });
+
+describe('options', () => {
+  test('the first other word begins the command', () => {
+    expect(parse('-n 3 set -n 4')).toMatchObject({ db: 3, words: ['set', '-n', '4'] });
+  });
+
+  test('a password of the command line wins over that of the environment', () => {
+    expect(parse('ping', { REDISCLI_AUTH: 'a' }).password).toBe('a');
+    expect(parse('-a b ping', { REDISCLI_AUTH: 'a' }).password).toBe('b');
+    expect(parse('ping').password).toBe(null);
+  });
+
+  test('JSON asks for RESP3, unless -2 forbids it', () => {
+    expect(parse('--json ping').resp3).toBe('if possible');
+    expect(parse('-3 --json ping').resp3).toBe('yes');
+    expect(parse('-2 --json ping').resp3).toBe('no');
+  });
+
+  test('the help is as wide as a terminal, and every option is known', () => {
+    for (const line of CLI_USAGE.split('\n')) expect(line.length).toBeLessThanOrEqual(80);
+    for (const [name] of CLI_USAGE.matchAll(/(?<=\s|\[)--?[a-zA-Z0-9][a-z-]*/g)) {
+      const value = name === '--show-pushes' ? 'yes' : 'redis://host';
+      if (name !== '--help') expect(() => parse(`${name} ${value} ping`), name).not.toThrow();
+    }
+  });
+});
+
+test.each([
+  ['redis://localhost', { host: 'localhost' }],
+  ['redis://:p%40ss@h:1/2', { password: 'p@ss', host: 'h', port: 1, db: 2 }],
+  ['redis://secret@h', { password: 'secret', host: 'h' }],
+  ['rediss://u:p@[::1]:1', { isTls: true, user: 'u', password: 'p', host: '::1', port: 1 }],
+  ['redis://u:p@', { user: 'u', password: 'p' }],
+  ['REDIS://', {}],
+])('%s', (uri, parts) => {
+  expect(parseServerUri(uri)).toEqual({ isTls: false, ...parts });
+});
+
+test.each([
+  ['auth x', true],
+  ['hello 3 auth default x', true],
+  ['hello 3', false],
+  ['config set port 1 requirepass x', true],
+  ['config set port 1', false],
+  ['config get requirepass', false],
+  ['acl setuser a >x', true],
+  ['acl list', false],
+  ['migrate h 1 "" 0 10 auth2 u x keys a', true],
+  ['get auth', false],
+])('%s: secret is %s', (line, expected) => {
+  expect(isSecret(line.split(' '))).toBe(expected);
+});

@@ -1,0 +1,77 @@
+/** Options, statistics and facts of the machine. */
+import { expect, test } from 'vitest';
+import { adviceFor, type MachineFacts } from '../../../../src/tools/tune/machine-facts.ts';
+import { keysThatFit } from '../../../../src/tools/tune/machine-room.ts';
+import { activeClients, workloadBetween } from '../../../../src/tools/tune/recorder.ts';
+import { parseTuneOptions } from '../../../../src/tools/tune/tune-options.ts';
+import { USUAL_WORKLOAD } from '../../../../src/tools/tune/workload.ts';
+
+test.each([
+  ['--clients 0', 'from 1 to'],
+  ['--workers 2,x', "not 'x'"],
+  ['--rounds 1', 'from 3 to'],
+  ['--mix get=1,flushall=1', "Cannot imitate 'flushall'"],
+  ['--mix get=many', 'weight of get'],
+  ['--fsync never', 'always or everysec'],
+  ['--tls', 'needs --record'],
+  ['--record a:1 --workload b', 'not both'],
+  ['--port 6379', '--port'],
+])('refuses %s', (line, reason) => {
+  expect(() => parseTuneOptions(line.split(' '))).toThrow(reason);
+});
+
+test.each([
+  ['cache:7000 -a secret', { host: 'cache', port: 7000, password: 'secret', tls: null }],
+  ['[::1]:7000 --cacert ca.pem', { host: '::1', tls: { cacert: 'ca.pem' } }],
+  ['rediss://ann:pw@cache', { port: 6379, user: 'ann', password: 'pw', tls: {} }],
+  ['/run/redis.sock', { socket: '/run/redis.sock' }],
+])('--record %s', (line, server) => {
+  expect(parseTuneOptions(['--record', ...line.split(' ')]).recordedServer).toMatchObject(server);
+});
+
+test.each([
+  ['cmdstat_get:calls=5', 'cmdstat_get:calls=5\r\ncmdstat_client|list:calls=9', 'no commands of applications'],
+  ['', 'cmdstat_blpop:calls=5', 'cannot imitate any of: blpop'],
+  ['total_commands_processed:9', 'total_commands_processed:1', 'were reset'],
+])('statistics without a workload: %j to %j', (first, last, reason) => {
+  expect(() => workloadBetween(first, last, 1)).toThrow(reason);
+});
+
+test('idle clients, replicas, subscribers and the recorder do not count', () => {
+  const list = ['0 flags=N', '3 flags=N', '2 flags=b', '99 flags=N', '0 flags=S', '0 flags=P'];
+  expect(activeClients(list.map((rest) => `id=1 idle=${rest} db=0`).join('\n'), 10)).toBe(2);
+});
+
+const GOOD: MachineFacts = {
+  cores: 8,
+  busy: 0,
+  memoryBytes: 2 ** 34,
+  freeBytes: 2 ** 33,
+  hugePages: 'madvise',
+  governor: null,
+  openFiles: null,
+  backlog: 4096,
+  syncMs: 0.2,
+  diskIsMemory: false,
+  diskFreeBytes: 2 ** 40,
+};
+
+test.each([
+  [{ busy: 0.5 }, 'Other programs'],
+  [{ governor: 'powersave' }, 'cpupower'],
+  [{ hugePages: 'never' }, 'madvise'],
+  [{ openFiles: 1024 }, 'ulimit'],
+  [{ backlog: 128 }, 'somaxconn'],
+  [{ diskIsMemory: true }, '--dir'],
+  [{ syncMs: 10 }, '100 writes per second'],
+])('advice for %j', (fact, text) => {
+  expect(adviceFor({ ...GOOD, ...fact })).toEqual([expect.stringContaining(text)]);
+});
+
+test('the data of all servers fits memory and disk', () => {
+  expect(keysThatFit(USUAL_WORKLOAD, GOOD, 4, 10)).toBe(USUAL_WORKLOAD.keys);
+  const large = { ...USUAL_WORKLOAD, valueBytes: 1 << 20 };
+  expect(keysThatFit(large, GOOD, 4, 86_400)).toBe(512);
+  expect(keysThatFit(large, { ...GOOD, diskFreeBytes: 2 ** 30 }, 4, 86_400)).toBe(64);
+  expect(() => keysThatFit({ ...large, pipeline: 1000 }, GOOD, 4, 10)).toThrow('would not fit');
+});
