@@ -1,21 +1,26 @@
 /** The main thread: starts the server. See src/server/main/acceptor.ts. */
 
+import { informationWanted } from '../src/config/settings-parser.ts';
 import { processHost } from '../src/env/host.ts';
-import { prepareStart } from '../src/server/main/start-options.ts';
 import { startWorkerThread } from '../src/server/threads/supervisor.ts';
 import { mostWorkers, wantedWorkers } from '../src/server/threads/worker-count.ts';
 
 /** Returns when the server accepts connections; ends the process if it cannot start. */
 export async function startServer(args: readonly string[]): Promise<void> {
-  const start = await prepareStart(args);
+  // The first worker loads its modules while this thread loads the features, whose settings it needs to read the arguments.
+  const first = informationWanted(args) === null ? [startWorkerThread(0)] : [];
+  const [{ FEATURES }, { prepareStart }] = await Promise.all([
+    import('../src/features/list.ts'),
+    import('../src/server/main/start-options.ts'),
+  ]);
+  const start = prepareStart(args, FEATURES.commands);
   if (start === null) return;
   const setting = start.values.get('workers') as number;
   const length = wantedWorkers(setting, mostWorkers(start.values.get('max-workers') as number, setting));
-  const workers = Array.from({ length }, (_, worker) => startWorkerThread(worker));
-  // loaded only now: the workers have twice as many modules to load
-  const { Acceptor } = await import('../src/server/main/acceptor.ts');
-  if (start.values.get('raft') === 0) return new Acceptor(start, workers, processHost).run();
-  const { prepareRaft } = await import('../src/features/raft/node/raft-start.ts');
-  const { loaded, raft } = await prepareRaft(start, processHost);
-  await new Acceptor(loaded, workers, processHost, raft).run();
+  const workers = Array.from({ length }, (_, worker) => first[worker] ?? startWorkerThread(worker));
+  const [{ Acceptor }, { prepareFeatures }] = await Promise.all([
+    import('../src/server/main/acceptor.ts'),
+    import('../src/server/main/feature.ts'),
+  ]);
+  await new Acceptor(await prepareFeatures(FEATURES, start, processHost), workers, processHost).run();
 }

@@ -8,7 +8,10 @@ import type { ThreadStart } from '../src/server/threads/thread-messages.ts';
 if (process.env['NODE_DISABLE_COMPILE_CACHE'] === undefined) enableCompileCache();
 findModulesByPath(import.meta.filename);
 const { WorkerThread } = await import('../src/server/worker/worker-thread.ts');
+const { FEATURES } = await import('../src/features/list.ts');
 const port = parentPort!;
 const takeMessage = () => receiveMessageOnPort(port)?.message;
 // the thread starts before the shared memory exists; the message waits if it comes first
-port.once('message', (start: ThreadStart) => new WorkerThread(processHost, start, port, takeMessage).run(port));
+port.once('message', (start: ThreadStart) =>
+  new WorkerThread(FEATURES, processHost, start, port, takeMessage).run(port),
+);

@@ -3,8 +3,8 @@
  *
  *   npx node bench/micro/micro-command.ts [keys] [rounds]
  */
-import { COMMANDS } from '../../src/commands/command-table.ts';
 import { favourInlining } from '../../src/env/compiler.ts';
+import { COMMANDS } from '../../src/features/list.ts';
 import { InProcess } from '../../test/unit/commands/in-process.ts';
 import { frames, pipelineRunner } from './socketless-load.ts';
 

@@ -26,7 +26,7 @@ const ONLY_NODE: SlotNode = {
 
 function filledServer(isCluster: boolean): (commands: Buffer) => number {
   const rig = new WorkerRig({ shards: 4, isCluster });
-  rig.outside.slotTable?.publish({ isUp: true, nodes: [ONLY_NODE], migrating: [], importing: [] });
+  rig.slotTable?.publish({ isUp: true, nodes: [ONLY_NODE], migrating: [], importing: [] });
   const [worker] = rig.workers;
   const client = worker.connect();
   const run = pipelineRunner({ ...worker, session: client.session });

@@ -7,7 +7,7 @@ import { createSharedMemory } from '../../src/storage/shard/shared-memory.ts';
 const SIZES = [10_000, 100_000, 300_000, 1_000_000, 2_000_000, 5_000_000];
 
 const sizes = { shards: 2, workers: 1, databases: 1, arenaBytes: 2 ** 30 };
-const shared = createSharedMemory({ ...sizes, isCluster: true, isStriped: true, hashKey: [1, 2] });
+const shared = createSharedMemory({ ...sizes, hasSlotIndex: true, isStriped: true, hashKey: [1, 2] });
 const { spaces, shardOfSlot } = new ShardAccess(shared, 1, 1);
 const key = Buffer.alloc(4);
 let [keys, name] = [0, 0];

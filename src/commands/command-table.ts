@@ -1,10 +1,6 @@
-/** All commands of the server, from the tables of their families. */
+/** The commands of the core, from the tables of their families. */
 
-import { CommandTable } from '../engine/api/command.ts';
-import { CLUSTER_COMMANDS } from '../features/cluster/commands/cluster-commands.ts';
-import { SENTINEL_COMMANDS } from '../features/raft/commands/sentinel-commands.ts';
-import { FEED_COMMANDS } from '../features/replication/feed/feed-commands.ts';
-import { REPLICATION_COMMANDS } from '../features/replication/replication-commands.ts';
+import type { CommandSpec } from '../engine/api/spec.ts';
 import { BITMAP_COMMANDS } from './bitmaps/bitmap-commands.ts';
 import { BLOCKING_COMMANDS } from './blocking/blocking-commands.ts';
 import { ACL_COMMANDS } from './connection/acl-commands.ts';
@@ -29,10 +25,8 @@ import { SORTED_SET_COMMANDS } from './sorted-sets/sorted-set-commands.ts';
 import { STREAM_COMMANDS } from './streams/stream-commands.ts';
 import { STRING_COMMANDS } from './strings/string-commands.ts';
 
-export { Command, REACH } from '../engine/api/command.ts';
-
-/** Each thread has one. A server with renamed commands (rename-command) has a copy. */
-export const COMMANDS = new CommandTable([
+/** The commands of a server without features. */
+export const CORE_COMMANDS: readonly CommandSpec[] = [
   ...STRING_COMMANDS,
   ...BITMAP_COMMANDS,
   ...HASH_COMMANDS,
@@ -56,8 +50,4 @@ export const COMMANDS = new CommandTable([
   ...SCRIPT_COMMANDS,
   ...ACL_COMMANDS,
   ...MODULE_COMMANDS,
-  ...REPLICATION_COMMANDS,
-  ...FEED_COMMANDS,
-  ...CLUSTER_COMMANDS,
-  ...SENTINEL_COMMANDS,
-]);
+];

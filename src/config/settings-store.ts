@@ -14,8 +14,15 @@ import { bufferOf, sparseBytes } from '../../native-free-shm/shared-bytes.ts';
 import { parseAlone } from './setting.ts';
 import type { SettingValue } from './settings-codec.ts';
 import { Refusal } from './settings-codec.ts';
-import type { SettingName } from './settings-table.ts';
-import { enumWord, INDEX, NUMBER_PLACES, SETTINGS, settingByName, TEXT_INDEX } from './settings-table.ts';
+import {
+  enumWord,
+  INDEX,
+  numberPlaces,
+  SETTINGS,
+  type SettingName,
+  settingByName,
+  TEXT_INDEX,
+} from './settings-table.ts';
 
 const LOCK = 0;
 const EPOCH = 1;
@@ -26,6 +33,8 @@ export interface SettingsMemory {
   control: SharedArrayBuffer;
   values: SharedArrayBuffer;
   texts: SharedArrayBuffer;
+  /** The number of settings that the creating thread knew. */
+  count: number;
   /** Absolute path of the configuration file, or ''. */
   configFile: string;
 }
@@ -39,6 +48,7 @@ export class SettingsStore {
   readonly configFile: string;
   readonly #control: Int32Array;
   readonly #textBytes: Buffer;
+  readonly #count: number;
   #texts: string[] = [];
   #textsEpoch = -1;
   readonly #listeners: (() => void)[] = [];
@@ -54,8 +64,9 @@ export class SettingsStore {
   ): SettingsMemory {
     const memory: SettingsMemory = {
       control: new SharedArrayBuffer(8),
-      values: new SharedArrayBuffer(NUMBER_PLACES * 8),
+      values: new SharedArrayBuffer(numberPlaces() * 8),
       texts: sparseBytes(TEXT_BYTES),
+      count: SETTINGS.length,
       configFile,
     };
     const store = new SettingsStore(memory);
@@ -76,6 +87,7 @@ export class SettingsStore {
     this.values = new Float64Array(memory.values);
     this.configFile = memory.configFile;
     this.#control = new Int32Array(memory.control);
+    this.#count = memory.count;
     this.#textBytes = bufferOf(memory.texts);
   }
 
@@ -162,6 +174,8 @@ export class SettingsStore {
   }
 
   #write(changes: ReadonlyMap<SettingName, SettingValue>): boolean {
+    // A thread without the list of features would drop the texts of their settings.
+    if (this.#count !== SETTINGS.length) throw new Error('this thread does not know all settings');
     const encoded = this.#encodeTexts(changes);
     if (encoded !== null && encoded.length > TEXT_BYTES) return false;
     Atomics.add(this.#control, EPOCH, 1);

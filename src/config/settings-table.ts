@@ -32,19 +32,36 @@ export const SETTING_THEMES = [
   { title: 'Raft', settings: RAFT_SETTINGS },
 ] as const;
 
-export type SettingName = (typeof SETTING_THEMES)[number]['settings'][number]['name'];
+/** Features add the names of their own settings here, by declaration merging. */
+// biome-ignore lint/suspicious/noEmptyInterface: features add the members
+export interface FeatureSettings {}
 
-export const SETTINGS: readonly Setting<SettingName>[] = SETTING_THEMES.flatMap(
-  (theme): readonly Setting<SettingName>[] => theme.settings,
-);
+export type SettingName = (typeof SETTING_THEMES)[number]['settings'][number]['name'] | keyof FeatureSettings;
 
+const all: Setting<SettingName>[] = [];
 const byName = new Map<string, Setting<SettingName>>();
-for (const setting of SETTINGS) {
-  for (const name of setting.alias === undefined ? [setting.name] : [setting.name, setting.alias]) {
-    if (byName.has(name)) throw new Error(`two settings are called ${name}`);
-    byName.set(name, setting);
+const index: Partial<Record<SettingName, number>> = {};
+const textIndex = new Map<SettingName, number>();
+let places = 0;
+
+/** All settings, in the order in which they were added. */
+export const SETTINGS: readonly Setting<SettingName>[] = all;
+
+/** Appends settings to the table. Every thread that changes settings must have added the same ones before it opens a store. */
+export function addSettings(settings: readonly Setting<SettingName>[]): void {
+  for (const setting of settings) {
+    for (const name of setting.alias === undefined ? [setting.name] : [setting.name, setting.alias]) {
+      if (byName.has(name)) throw new Error(`two settings are called ${name}`);
+      byName.set(name, setting);
+    }
+    all.push(setting);
+    if (setting.codec.kind === 'text') textIndex.set(setting.name, textIndex.size);
+    index[setting.name] = places;
+    places += setting.codec.kind === 'number' ? 1 : setting.codec.numberCount;
   }
 }
+
+for (const theme of SETTING_THEMES) addSettings(theme.settings);
 
 /** Finds a setting by name or alias; case does not matter. */
 export function settingByName(name: string): Setting<SettingName> | undefined {
@@ -56,22 +73,15 @@ export function settingNames(): string[] {
   return [...byName.keys()].filter((name) => !byName.get(name)?.fileOnly);
 }
 
-const index: Partial<Record<SettingName, number>> = {};
-const textIndex = new Map<SettingName, number>();
-let places = 0;
-for (const setting of SETTINGS) {
-  if (setting.codec.kind === 'text') textIndex.set(setting.name, textIndex.size);
-  index[setting.name] = places;
-  places += setting.codec.kind === 'number' ? 1 : setting.codec.numberCount;
-}
-
 /**
  * Index of a setting in `SettingsStore.values`, for hot code: `const LIMIT = INDEX.maxmemory` once, then `settings.values[LIMIT]`.
  * That is as fast as a field. Not for texts without numbers, which have no index of their own.
  */
 export const INDEX = index as Record<SettingName, number>;
-/** Length of the store's `values`. */
-export const NUMBER_PLACES: number = places;
+/** Returns the length of the store's `values`. */
+export function numberPlaces(): number {
+  return places;
+}
 /** Index of a text in the store. */
 export const TEXT_INDEX: ReadonlyMap<SettingName, number> = textIndex;
 

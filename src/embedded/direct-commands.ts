@@ -1,6 +1,6 @@
 /** Runs commands on the data without a client: no gate, no user, no pause. Journals, WATCH and key events see them like all others. */
-import { COMMANDS } from '../commands/command-table.ts';
-import { DONE } from '../engine/dispatch/executor.ts';
+
+import { DONE } from '../engine/api/verdict.ts';
 import { nextIteration } from '../env/pauses.ts';
 import { Args } from '../resp/args.ts';
 import type { WorkerThread } from '../server/worker/worker-thread.ts';
@@ -28,12 +28,12 @@ export interface DirectCommand {
 /** False: a latch is busy, and nothing has happened. Throws an error reply. */
 function run({ access, executor, reply }: WorkerThread, { db, args }: DirectCommand): boolean {
   args.located = 0;
-  executor.router.route(COMMANDS.lookupOwn(args)!, args, db);
+  executor.router.route(executor.commands.lookupOwn(args)!, args, db);
   executor.gateBits = access.stateBits() & PROCESS_BITS;
   // the master would not know of the change, so the data would differ from then on
   if ((executor.gateBits & STATE.readOnly) !== 0) throw new Error('The server is a read-only replica');
   const start = reply.mark();
-  const outcome = executor.execute(COMMANDS.lookupOwn(args)!, args, reply, db, true);
+  const outcome = executor.execute(executor.commands.lookupOwn(args)!, args, reply, db, true);
   const error = reply.buf[start] === MINUS ? reply.buf.toString('latin1', start + 1, reply.pos).trimEnd() : '';
   reply.rewind(start);
   executor.batch.clear();

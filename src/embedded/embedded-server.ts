@@ -7,7 +7,9 @@
  *                    WorkerThread
  */
 import { giveBackPages } from '../../native-free-shm/shared-bytes.ts';
+import { FEATURES } from '../features/list.ts';
 import { Acceptor } from '../server/main/acceptor.ts';
+import { prepareFeatures } from '../server/main/feature.ts';
 import type { WorkerThread } from '../server/worker/worker-thread.ts';
 import { directCommand, runDirectly } from './direct-commands.ts';
 import { EmbeddedHost } from './embedded-host.ts';
@@ -29,7 +31,7 @@ export async function createServer(options: ServerOptions = {}): Promise<SkeinSe
   const host = new EmbeddedHost(log);
   const worker = new LocalWorker(host);
   try {
-    const acceptor = new Acceptor(loaded, [worker], host);
+    const acceptor = new Acceptor(await prepareFeatures(FEATURES, loaded, host), [worker], host);
     if (loaded.values.get('port') === 0) await acceptor.listeners.openFreePort();
     // a failure may end the server without an end of `run`
     await Promise.race([acceptor.run(), host.closed]);

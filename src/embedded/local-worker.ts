@@ -1,5 +1,6 @@
 /** A worker in the acceptor's thread. Messages between the two are handed over as they are, in order, when the running function has returned. */
 import type { Host } from '../env/host.ts';
+import { FEATURES } from '../features/list.ts';
 import type { WorkerLink } from '../server/threads/supervisor.ts';
 import type { AcceptorLink, FromWorker, ThreadStart, ToWorker } from '../server/threads/thread-messages.ts';
 import { WorkerThread } from '../server/worker/worker-thread.ts';
@@ -47,13 +48,13 @@ export class LocalWorker implements WorkerLink {
       return this.host.exit(1, cause);
     };
     // while a script keeps the thread busy, the acceptor cannot send anything
-    const thread = new WorkerThread({ ...this.host, exit }, memory, acceptor, () => undefined);
+    const thread = new WorkerThread(FEATURES, { ...this.host, exit }, memory, acceptor, () => undefined);
     this.thread = thread;
     this.host.atExit(() => {
       thread.doorbell.close();
       thread.clients.dropAll();
     });
-    thread.run(acceptor);
+    this.host.watch(thread.run(acceptor));
   }
 
   private deliver(run: () => void): void {

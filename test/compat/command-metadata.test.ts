@@ -3,7 +3,7 @@
  * versions, and the shape of the arguments. Texts for people are our own. Where Redis 7.2 differs, `REDIS_7_2` says how.
  */
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { COMMANDS } from '../../src/commands/command-table.ts';
+import { COMMANDS } from '../../src/features/list.ts';
 import { describeWith } from '../support/describe-with.ts';
 import { STOCK } from '../support/server-command.ts';
 import { ServerProcess } from '../support/server-process.ts';

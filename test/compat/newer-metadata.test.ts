@@ -1,6 +1,7 @@
 /** COMMAND INFO of commands that Redis 7.0 lacks, against the newer servers that have them. Their COMMAND DOCS differ from each other. */
 import { afterAll, expect, test } from 'vitest';
-import { COMMANDS, type Command } from '../../src/commands/command-table.ts';
+import type { Command } from '../../src/engine/api/command.ts';
+import { COMMANDS } from '../../src/features/list.ts';
 import { type ReferenceName, referenceServer } from '../support/server-command.ts';
 import { ServerGroup } from '../support/server-process.ts';
 import { allFacts, type Facts, ownFacts } from './command-facts.ts';

@@ -11,10 +11,7 @@ const code = (path: string, text: string) => ({ path, text });
 
 describe('the project', () => {
   test('imports run downwards only', () => {
-    const known = readFileSync(join(import.meta.dirname, 'upward-imports.txt'), 'utf8')
-      .split('\n')
-      .slice(0, -1);
-    expect(sources.flatMap(upwardImports).sort()).toEqual(known);
+    expect(sources.flatMap(upwardImports)).toEqual([]);
   });
 
   test('clock, randomness, timers, files and sockets stay at the edges; no any, no barrels', () => {

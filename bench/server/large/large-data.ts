@@ -7,7 +7,7 @@
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { cpus } from 'node:os';
 import { parseArgs } from 'node:util';
-import { COMMANDS } from '../../../src/commands/command-table.ts';
+import { COMMANDS } from '../../../src/features/list.ts';
 import { SKEIN, STOCK } from '../../../test/support/server-command.ts';
 import { ServerProcess } from '../../../test/support/server-process.ts';
 import type { LargeCase, LargeGroup } from './large-case.ts';

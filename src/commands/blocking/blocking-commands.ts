@@ -14,18 +14,15 @@ import {
   several,
   token,
 } from '../../engine/api/spec-parts.ts';
-import { wait, waitaof } from '../../features/replication/wait.ts';
 import { HOW_MANY } from '../lists/list-commands.ts';
 import { blmove, blmovem, blmpop, brpoplpush, hasEnoughToMove, popFromList } from './list-blocking.ts';
 import { bzmpop, popFromSortedSet } from './sorted-set-blocking.ts';
 
-const command = commandFamily('generic', 'connection');
 const listCommand = commandFamily('list', 'list');
 const sortedSetCommand = commandFamily('sorted-set', 'sortedset');
 
 const TIMEOUT = double('timeout');
 const KEYS = several(keyArgument());
-const MS = integer('timeout');
 const FRACTIONS: [string, string][] = [['6.0.0', 'The timeout may have fractions.']];
 
 const KEYS_BEFORE_TIMEOUT: KeySpec = {
@@ -39,7 +36,7 @@ const WHEREFROM = oneOf('wherefrom', token('LEFT'), token('RIGHT'));
 const WHERETO = oneOf('whereto', token('LEFT'), token('RIGHT'));
 
 function popper(
-  family: typeof command,
+  family: typeof listCommand,
   name: string,
   flags: FlagName[],
   since: string,
@@ -59,7 +56,7 @@ function popper(
 }
 
 function popperOfMany(
-  family: typeof command,
+  family: typeof listCommand,
   name: string,
   summary: string,
   complexity: string,
@@ -133,18 +130,4 @@ export const BLOCKING_COMMANDS: CommandSpec[] = [
     oneOf('where', token('MIN'), token('MAX')),
     bzmpop,
   ),
-  command('wait', '3.0.0', 3, ['blocking'], [], {
-    summary: 'Waits until replicas have what this connection has written.',
-    complexity: 'O(1)',
-    arguments: [integer('numreplicas'), MS],
-    tips: ['request_policy:all_shards', 'response_policy:agg_min'],
-    session: wait,
-  }),
-  command('waitaof', '7.2.0', 4, ['blocking'], [], {
-    summary: 'Waits until what this connection has written is on stable storage, here and at replicas.',
-    complexity: 'O(1)',
-    arguments: [integer('numlocal'), integer('numreplicas'), MS],
-    tips: ['request_policy:all_shards', 'response_policy:agg_min'],
-    session: waitaof,
-  }),
 ];

@@ -14,8 +14,6 @@ import {
   text,
   token,
 } from '../../engine/api/spec-parts.ts';
-import { withRaft } from '../../features/raft/commands/group-admin.ts';
-import { clientConsistency, clientToken } from '../../features/raft/commands/read-choice.ts';
 import { helpCommand } from '../server/help-command.ts';
 import {
   CLIENT_HELP,
@@ -132,36 +130,6 @@ export const CLIENT_SUBCOMMANDS: CommandSpec[] = [
     arguments: [ON_OFF, option('MOVING-ENDPOINT-TYPE', text('type'))],
     session: clientMaintNotifications,
   }),
-  subcommand(
-    'consistency',
-    'skein 0.1.0',
-    -2,
-    OWN,
-    'Chooses or shows how the connection reads from a Raft group.',
-    withRaft(clientConsistency),
-    {
-      arguments: [
-        optional(
-          oneOf(
-            'mode',
-            token('LOG'),
-            token('INDEX'),
-            token('LEASE'),
-            { ...integer('milliseconds'), token: 'STALE' },
-            { ...text('token'), token: 'AFTER' },
-          ),
-        ),
-      ],
-    },
-  ),
-  subcommand(
-    'token',
-    'skein 0.1.0',
-    2,
-    [...OWN, 'no_multi'],
-    'Returns a token that covers all writes of the connection.',
-    withRaft(clientToken),
-  ),
   subcommand('list', '2.4.0', -2, ADMIN, 'Shows a line about each connection.', clientList, {
     arguments: LIST_ARGUMENTS,
     tips: NONDETERMINISTIC,

@@ -128,7 +128,7 @@ function replyHello(session: Session, reply: ReplyWriter): void {
 }
 
 export function select(session: Session, args: Args, reply: ReplyWriter): void {
-  if (session.server.slots !== null && Math.abs(parseInteger(args.buf, args.starts[1], args.ends[1])) > 0)
+  if (session.server.placement?.splitsBySlot && Math.abs(parseInteger(args.buf, args.starts[1], args.ends[1])) > 0)
     return reply.error('ERR SELECT is not allowed in cluster mode');
   const db = databaseArgument(args, 1, session.server.databases, reply);
   if (Number.isNaN(db)) return;

@@ -140,7 +140,7 @@ export function copy(ctx: CommandContext, args: Args, reply: ReplyWriter): void 
       return reply.error(ERR.SYNTAX);
     }
   }
-  if (dbTo !== 0 && ctx.slots !== null) return reply.error(ERR.DB_INDEX);
+  if (dbTo !== 0 && ctx.splitsBySlot) return reply.error(ERR.DB_INDEX);
   if (dbTo === ctx.db && sameBytes(args, 1, 2)) return reply.error(SAME_OBJECT);
   const h = ctx.findRead(1);
   if (h === 0) return reply.integer(0);
@@ -155,7 +155,7 @@ export function copy(ctx: CommandContext, args: Args, reply: ReplyWriter): void 
 }
 
 export function move(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
-  if (ctx.slots !== null) return reply.error('ERR MOVE is not allowed in cluster mode');
+  if (ctx.splitsBySlot) return reply.error('ERR MOVE is not allowed in cluster mode');
   const dbTo = databaseArgument(args, 2, ctx.ks.databases, reply);
   if (Number.isNaN(dbTo)) return;
   if (dbTo === ctx.db) return reply.error(SAME_OBJECT);

@@ -43,7 +43,7 @@ export function sort(ctx: CommandContext, args: Args, mayStore: boolean, reply: 
   if (!request.parse(args, mayStore, reply)) return;
   if (request.gets.length > MAX_GETS && !ctx.isRecord) return reply.error(TOO_MANY_GETS);
   // a master of Redis 7.4 allows patterns within the slot, and sends the command
-  const option = ctx.slots === null || ctx.isRecord ? null : unnamedKeysOption(args);
+  const option = !ctx.splitsBySlot || ctx.isRecord ? null : unnamedKeysOption(args);
   if (option !== null) return reply.error(`ERR ${option} option of SORT denied in Cluster mode.`);
   const h = ctx.findRead(1);
   const { ks } = ctx;

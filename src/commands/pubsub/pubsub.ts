@@ -68,16 +68,16 @@ function noteCounts(session: Session): void {
 }
 
 export function publish(session: Session, args: Args, isShard: boolean, reply: ReplyWriter): void {
-  const { registry, log, busLog, transactionMessages } = session.server.pushes;
-  const isDeferred = session.isExecuting && session.server.raft !== null;
+  const { registry, log, remoteLog, transactionMessages } = session.server.pushes;
+  const isDeferred = session.isExecuting && session.server.pushes.defersMessages;
   if (args.length(1) + args.length(2) > log.maxBytes) return reply.error(MESSAGE_TOO_LONG);
   const { buf, starts, ends } = args;
   const receivers = registry.publish(isShard, isDeferred ? null : log, buf, starts[1], ends[1], starts[2], ends[2]);
   if (isDeferred && receivers > 0) transactionMessages.add(isShard, buf, starts[1], ends[1], starts[2], ends[2]);
   reply.integer(receivers);
-  if (busLog === null) return session.server.propagate(session, isShard ? 'SPUBLISH' : 'PUBLISH', args, 1);
+  if (remoteLog === null) return session.server.propagate(session, isShard ? 'SPUBLISH' : 'PUBLISH', args, 1);
   // replicas get it over the bus, too
-  busLog.append(
+  remoteLog.append(
     isShard ? EVENT.shardMessage : EVENT.message,
     -1,
     0,

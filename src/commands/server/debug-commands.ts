@@ -2,7 +2,6 @@
 
 import type { CommandSpec, DataHandler, FlagName, SessionHandler } from '../../engine/api/spec.ts';
 import { keysFrom, oneKey } from '../../engine/api/spec-parts.ts';
-import { debugClusterLink, debugDropPackets } from '../../features/cluster/commands/cluster-changes.ts';
 import {
   debug,
   debugChangeReplId,
@@ -42,7 +41,8 @@ function base(name: string): CommandSpec {
   };
 }
 
-function own(name: string, session: SessionHandler): CommandSpec {
+/** Declares a subcommand of DEBUG that uses no data. */
+export function debugSubcommand(name: string, session: SessionHandler): CommandSpec {
   return { ...base(name), session };
 }
 
@@ -66,28 +66,26 @@ export const DEBUG_COMMANDS: CommandSpec[] = [
       onAllShards('digest', debugDigest),
       onAllShards('check', debugCheck),
       { ...onAllShards('populate', debugPopulate), flags: [...onData('populate').flags, 'write'] },
-      own('sleep', debugSleep),
-      own('set-active-expire', debugSetActiveExpire),
-      own('reload', (session) => debugReload(session, false)),
-      own('loadaof', (session) => debugReload(session, true)),
-      own('shuffle-clients', (session) => session.server.control.ask(session, { kind: 'shuffle-clients' })),
-      own('move-shard', debugMoveShard),
-      own('clusterlink', debugClusterLink),
-      own('drop-cluster-packet-filter', debugDropPackets),
-      own('protocol', debugProtocol),
-      own('replicate', debugReplicate),
-      own('change-repl-id', debugChangeReplId),
-      own('log', debugLog),
-      own('error', debugError),
-      own('stringmatch-len', debugStringmatch),
-      own('set-disable-deny-scripts', debugDenyScripts),
-      own('set-skip-checksum-validation', debugSkipChecksums),
-      own('quicklist-packed-threshold', debugNothing),
-      own('replybuffer', debugNothing),
-      own('pause-cron', debugNothing),
-      own('segfault', (session) => session.server.control.crash('segfault')),
-      own('panic', (session) => session.server.control.crash('panic')),
-      own('help', debugHelp),
+      debugSubcommand('sleep', debugSleep),
+      debugSubcommand('set-active-expire', debugSetActiveExpire),
+      debugSubcommand('reload', (session) => debugReload(session, false)),
+      debugSubcommand('loadaof', (session) => debugReload(session, true)),
+      debugSubcommand('shuffle-clients', (session) => session.server.control.ask(session, { kind: 'shuffle-clients' })),
+      debugSubcommand('move-shard', debugMoveShard),
+      debugSubcommand('protocol', debugProtocol),
+      debugSubcommand('replicate', debugReplicate),
+      debugSubcommand('change-repl-id', debugChangeReplId),
+      debugSubcommand('log', debugLog),
+      debugSubcommand('error', debugError),
+      debugSubcommand('stringmatch-len', debugStringmatch),
+      debugSubcommand('set-disable-deny-scripts', debugDenyScripts),
+      debugSubcommand('set-skip-checksum-validation', debugSkipChecksums),
+      debugSubcommand('quicklist-packed-threshold', debugNothing),
+      debugSubcommand('replybuffer', debugNothing),
+      debugSubcommand('pause-cron', debugNothing),
+      debugSubcommand('segfault', (session) => session.server.control.crash('segfault')),
+      debugSubcommand('panic', (session) => session.server.control.crash('panic')),
+      debugSubcommand('help', debugHelp),
     ],
   },
 ];

@@ -11,7 +11,7 @@ import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 export function dbsize(ctx: CommandContext, _args: Args, reply: ReplyWriter): void {
   let keys = 0;
   for (const ks of reportedSpaces(ctx)) keys += ks.count(ctx.db);
-  if (ctx.slots !== null) keys -= ctx.slots.table.hidden.countKeys(ctx.spaces, ctx.shardOfSlot);
+  keys -= ctx.placement?.countHidden() ?? 0;
   reply.integer(keys);
 }
 
@@ -46,7 +46,7 @@ export function flushall(ctx: CommandContext, args: Args, reply: ReplyWriter): v
 }
 
 export function swapdb(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
-  if (ctx.slots !== null) return reply.error('ERR SWAPDB is not allowed in cluster mode');
+  if (ctx.splitsBySlot) return reply.error('ERR SWAPDB is not allowed in cluster mode');
   // a change of leader could leave half of the keys swapped
   if (ctx.hasRegions) return reply.error(ERR.CROSS_REGION);
   const a = int32Argument(args, 1, reply, 'ERR invalid first DB index');

@@ -88,7 +88,7 @@ export function memoryStats(session: Session, _args: Args, reply: ReplyWriter): 
     ['replication.backlog', session.server.replication.keptBytes().backlog],
     ['clients.slaves', session.server.replication.keptBytes().replicas],
     ['clients.normal', figures.clients],
-    ['cluster.links', session.server.bus?.unsentBytes ?? 0],
+    ['cluster.links', session.server.peerLinks?.unsentBytes ?? 0],
     ['aof.buffer', figures.journals],
     ['lua.caches', scriptBytes],
     ['functions.caches', libraryBytes],

@@ -9,8 +9,6 @@
  * Invariant 2: the records of an operation become visible together, after all of them are written (rule "closed records").
  */
 
-import type { SlotView } from '../../features/cluster/redirects/slot-view.ts';
-import type { RaftWords } from '../../features/raft/raft-memory.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import type { KeyEvent } from '../../storage/keyspace/key-events.ts';
@@ -31,6 +29,7 @@ import { LargeValues } from './large-values.ts';
 import { MemoryRules } from './memory-rules.ts';
 import { type ChangeListeners, ModifiedKeys, reportNewKeys } from './modified-keys.ts';
 import type { Past } from './past.ts';
+import type { Placement } from './placement.ts';
 import type { RecordTaker, RecordWriter } from './record-taker.ts';
 import { Records } from './records.ts';
 import type { Session } from './session.ts';
@@ -112,12 +111,10 @@ export class CommandContext {
   build: PayloadBuild | null = null;
   /** Words of the process (PROCESS); null only in tests. */
   process: Int32Array | null = null;
-  /** Null: Raft is off, or this context applies records. */
-  raft: RaftWords | null = null;
-  /** Null: cluster mode is off, or this context replays records. */
-  slots: SlotView | null = null;
-  /** By region, while STATE.raft is set: 1 if the gate has admitted the running command there. */
-  readonly admitted: Uint8Array;
+  /** It is null on a server that has all its data alone, and in a context that applies records. */
+  placement: Placement | null = null;
+  /** True if `placement` admits the commands of this context. Blocked clients are served by one that may use any shard. */
+  isAdmitted = false;
   /** By shard: Int32 words of its header. SHARD.interest tells whether clients wait for keys or watch them. */
   headerWords: readonly Int32Array[] = [];
   /** Holds the SHARD_F64 words of each header, indexed by shard. */
@@ -170,7 +167,6 @@ export class CommandContext {
     this.modified = parts.modified ?? new ModifiedKeys();
     this.keyChanges = parts.keyChanges ?? new KeyChanges(parts.spaces.length);
     this.ks = parts.spaces[0];
-    this.admitted = new Uint8Array(parts.spaces.length).fill(1);
     this.held = new Int32Array(parts.spaces.length);
   }
 
@@ -331,19 +327,24 @@ export class CommandContext {
     return this.shardOfSlot[slotOf(bytes, start, end)];
   }
 
-  /** Raft has divided the shards. */
+  /** See Placement. */
   get hasRegions(): boolean {
-    return this.raft !== null && this.raft.count > 1;
+    return this.placement?.hasRegions === true;
+  }
+
+  /** See Placement. */
+  get splitsBySlot(): boolean {
+    return this.placement?.splitsBySlot === true;
   }
 
   /** May the running command use this shard? Not if it belongs to another region. */
   mayUse(shard: number): boolean {
-    return !this.hasRegions || this.admitted[this.raft!.regionOfShard[shard]] !== 0;
+    return !this.isAdmitted || this.placement!.mayUse(shard);
   }
 
-  /** May this node change a latched shard by its own decision? With Raft only the leader may. */
+  /** Returns true if this node may change a latched shard by its own decision. */
   leads(shard: number): boolean {
-    return this.raft === null || this.raft.leads(shard);
+    return this.placement === null || this.placement.leads(shard);
   }
 
   holds(shard: number): boolean {
@@ -427,9 +428,9 @@ export class CommandContext {
     return deadline >= 0 && deadline <= this.nowMs && !this.obeysMaster;
   }
 
-  /** See hidden-slots.ts. */
+  /** See Placement.hides. */
   isHidden(ks: Keyspace, h: number): boolean {
-    return this.slots?.table.hidden.hasEntry(ks, h) === true;
+    return this.placement?.hides(ks, h) === true;
   }
 
   // ---- reporting changes

@@ -164,6 +164,11 @@ export class Command {
   }
 }
 
+/** Returns true if the command reads or changes keys, itself or through the commands that it runs. */
+export function usesData(command: Command): boolean {
+  return command.run !== null || command.isScript || command.runsTransaction;
+}
+
 /** Longest name that fits into the two words of the quick table. */
 const QUICK_BYTES = 8;
 const ONLY_LETTERS = /^[a-z]+$/;

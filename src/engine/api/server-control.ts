@@ -1,8 +1,7 @@
 /** What a command may ask of the whole server. WorkerControl (src/server) does it. */
 
-import type { AcceptorRequest } from '../../server/threads/thread-messages.ts';
-import type { ReplicaOptions, SyncWish } from '../../storage/backlog/replica-options.ts';
 import type { LogLevel } from '../stats/log.ts';
+import type { AcceptorRequest } from './acceptor-requests.ts';
 import type { Session } from './session.ts';
 
 /** No method waits for another thread (rule "no handler waits for a thread"). */
@@ -12,8 +11,6 @@ export interface ServerControl {
    * noscript. `onError` runs first if the reply is an error.
    */
   ask(session: Session, request: AcceptorRequest, onError?: () => void): void;
-  /** The client is a replica from now on. `wish` null: it has sent SYNC. False: there are too many replicas. */
-  feed(session: Session, options: ReplicaOptions, wish: SyncWish | null): boolean;
   /** The error for PING while another thread is stuck, or null. */
   stuckError(): string | null;
   setActiveExpire(on: boolean): void;

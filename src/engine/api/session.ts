@@ -7,13 +7,7 @@ import type { DeferredCleanup } from '../../../native-free-shm/deferred-cleanup.
 import { HEAP_SHARE, HeapAccount, HeapBudget } from '../../../native-free-shm/heap-budget.ts';
 import type { Latch } from '../../../native-free-shm/latch.ts';
 import type { SnapshotMemoryGauge } from '../../../native-free-shm/snapshot-memory-gauge.ts';
-import type { BusStatus } from '../../features/cluster/bus-status.ts';
-import type { SlotView } from '../../features/cluster/redirects/slot-view.ts';
-import type { KeyMover } from '../../features/migrate/key-move.ts';
-import { type RaftWords, READ_MODE } from '../../features/raft/raft-memory.ts';
-import { LINK_STATE, type Relayed } from '../../features/raft/relayed.ts';
 import type { Args } from '../../resp/args.ts';
-import type { ReplicaOptions } from '../../storage/backlog/replica-options.ts';
 import type { StreamLog } from '../../storage/backlog/stream-log.ts';
 import type { Journal } from '../../storage/journal/journal.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
@@ -30,15 +24,17 @@ import type { LatencyEvents } from '../stats/latency-events.ts';
 import type { ShardLoads } from '../stats/shard-loads.ts';
 import type { SlotLoads } from '../stats/slot-loads.ts';
 import type { SlowLog } from '../stats/slow-log.ts';
+import type { ClientState, ClientStates } from './client-state.ts';
 import { ClientTraffic } from './client-traffic.ts';
 import type { Command, CommandTable } from './command.ts';
 import type { HotKeys } from './hot-keys.ts';
 import type { Past, PastOpener } from './past.ts';
+import type { Placement } from './placement.ts';
 import { REPLY_MODE } from './reply-mode.ts';
 import type { ServerControl } from './server-control.ts';
 import type { SizeLogs } from './size-logs.ts';
 import { endTransaction, newTransaction, type Transaction } from './transaction.ts';
-import type { BlockedCommand, FeedClients, SplicedReply, WaitingClients, WatchedKey, WatchedKeys } from './waiting.ts';
+import type { BlockedCommand, SplicedReply, WaitingClients, WatchedKey, WatchedKeys } from './waiting.ts';
 
 /** What commands can use of their thread and of the server. One object per thread. Everything that INFO shows is declared by InfoSource. */
 export interface ServerContext extends InfoSource {
@@ -64,20 +60,13 @@ export interface ServerContext extends InfoSource {
   readonly watches: WatchedKeys;
   readonly pasts: PastOpener;
   readonly blocked: WaitingClients;
-  readonly feedReaders: FeedClients;
-  /** Absent where there are no sockets (tests). */
-  readonly keyMover?: KeyMover;
   /** Pub/sub, client-side caching and MONITOR. */
   readonly pushes: PushHub;
   readonly cleanup: DeferredCleanup;
-  /** Only in cluster mode. */
-  readonly bus?: BusStatus | null;
   readonly replication: StreamLog;
   readonly topology: TopologyTable;
-  /** Null: Raft is off. */
-  readonly raft: RaftWords | null;
-  /** Null: cluster mode is off. */
-  readonly slots: SlotView | null;
+  /** It is null on a server that has all its data alone. */
+  placement: Placement | null;
   /** Sends replicas a command without keys: `name`, and the arguments from `first` on. In EXEC and scripts it is part of their transaction. */
   propagate(session: Session, name: string, args: Args, first: number): void;
   /** Number of this thread. */
@@ -86,16 +75,6 @@ export interface ServerContext extends InfoSource {
   steadyMs(): number;
   /** Wakes a worker, so that it closes the clients that CLIENT KILL has marked. */
   ringWorker(worker: number): void;
-}
-
-/** What sends the replication stream to a replica (src/features/replication/master/replica-feed.ts). */
-export interface ReplicaFeedLink {
-  /** Everything that was written before has left. */
-  continue(): void;
-  /** REPLCONF ACK. `synced`: the offset that is on its disk; -1: it did not tell. `hasStopped`: it cannot apply what follows. */
-  acknowledge(offset: number, synced: number, hasStopped: boolean): void;
-  /** The connection has closed. */
-  end(): void;
 }
 
 /** What a session can do with its connection. */
@@ -107,7 +86,7 @@ export interface Peer extends PushPeer {
   close(): void;
   /** Closes the connection when its output has left. */
   endAfterOutput(): void;
-  /** Sends replies of the leader. Must not be called during a batch. */
+  /** Sends replies of another node. Must not be called during a batch. */
   passOn(buf: Buffer, start: number, end: number): void;
   /** The connection owes less output than before. */
   onOutputSent(): void;
@@ -124,8 +103,7 @@ export interface Peer extends PushPeer {
 /** As Session.onceNumber: CLIENT ONCE has failed, so the next request is refused. */
 export const BAD_ONCE = -1;
 
-/** The command ASKING applies to no request, to the running one, or to the next one. */
-export const ASKING = { no: 0, now: 1, next: 2 } as const;
+const NO_STATES: readonly ClientState[] = [];
 
 /** All servers on a thread share its heap, so they share this budget. */
 const clientState = new HeapBudget(HEAP_SHARE.clientState);
@@ -158,32 +136,13 @@ export class Session implements Listener {
   noEvict = false;
   noTouch = false;
   closeAfterReply = false;
-  /** An ASKING number. */
-  asking: number = ASKING.no;
-  /** READONLY in cluster mode. */
-  readsReplica = false;
-  /** A READ_MODE number. */
-  readMode: number = READ_MODE.standard;
-  /** With READ_MODE.stale: the greatest age of a follower's data. */
-  staleMs = 0;
-  /** With READ_MODE.after: a follower must have applied what this token names. */
-  afterToken = '';
-  /** With Raft: another node has run a command of this connection on the data. */
-  hasUsedOtherNode = false;
-  /** With Raft: the last write that ran on this node is committed when this shard is durable up to this position. -1: none. */
-  lastWriteShard = -1;
-  lastWritePosition = 0;
-  /** With Raft: its commands at other members. Null: it has none. */
-  relayed: Relayed | null = null;
-  /** A LINK_STATE number, and the challenge of the link. */
-  linkState: number = LINK_STATE.none;
-  linkNonce = '';
-  /** The rights that a link's client has at its own node, which calls inside scripts need too. Null: they are not limited. */
-  linkRights: { readonly text: string; readonly user: User } | null = null;
-  /** What a replica has told about itself (REPLCONF). */
-  replicaOptions: ReplicaOptions | null = null;
-  /** The client is a replica. Null: it is not. */
-  feed: ReplicaFeedLink | null = null;
+  /** Rights that the calls inside its scripts need besides those of `user`. Null: there are no further limits. */
+  scriptUser: User | null = null;
+  /** The connection carries the stream of changes. It has no output limit of its own, and its commands pass in every state. */
+  isReplica = false;
+  /** What features keep for this client, by name and as a list. */
+  readonly states: ClientStates = {};
+  stateList = NO_STATES;
   /** The running command is answered later. Until then no other command of this client runs. */
   parked = false;
   subscriptions: Subscriptions | null = null;
@@ -202,8 +161,8 @@ export class Session implements Listener {
   executionMicros = 0;
   /** The command that blocks this client (BLPOP …). */
   blocked: BlockedCommand | null = null;
-  /** It waits for the reply of MIGRATE, outside EXEC. */
-  isMovingKeys = false;
+  /** Its data command has run outside EXEC, and left the reply to later work of this thread. */
+  isDeferred = false;
   /** The reply of EXEC while elements of it are still missing, because other threads produce them. */
   spliced: SplicedReply | null = null;
   /** Settings changed in the running EXEC. They are applied after it, because that may need all latches. */
@@ -263,27 +222,46 @@ export class Session implements Listener {
     this.past = null;
   }
 
-  /** Its command blocks, here or at the leader. */
-  get isBlocked(): boolean {
-    return this.blocked !== null || this.relayed?.isBlocked === true;
+  /** Keeps a feature's state until the connection ends, and returns it. */
+  addState<Name extends keyof ClientStates, State extends ClientStates[Name] & ClientState>(
+    name: Name,
+    state: State,
+  ): State {
+    this.states[name] = state;
+    this.stateList = [...this.stateList, state];
+    return state;
   }
 
-  /** The setting `timeout` applies. For a link, that of the client's own node does. */
+  /** See ClientState. */
+  get isProxied(): boolean {
+    return this.stateList.length > 0 && this.stateList.some((state) => state.isProxied);
+  }
+
+  /** The state that still owes the client replies of another node, if there is one. */
+  get busyState(): ClientState | undefined {
+    return this.stateList.length === 0 ? undefined : this.stateList.find((state) => state.isBusy);
+  }
+
+  /** Its command blocks, here or at another node. */
+  get isBlocked(): boolean {
+    return this.blocked !== null || (this.stateList.length > 0 && this.stateList.some((state) => state.isBlocked));
+  }
+
+  /** The setting `timeout` applies. */
   get mayTimeOut(): boolean {
-    const waits = this.parked || this.isSubscriber || this.relayed?.isBusy === true;
-    return !waits && this.feed === null && this.linkState === LINK_STATE.none;
+    return !this.parked && !this.isSubscriber && this.stateList.every((state) => state.mayTimeOut);
   }
 
   /** It has state in its worker that usually lasts as long as the connection. */
   get isBoundToWorker(): boolean {
-    const isReplica = this.feed !== null || this.replicaOptions !== null;
-    return this.isSubscriber || this.isMonitor || this.past !== null || this.tracking !== null || isReplica;
+    const isListening = this.isSubscriber || this.isMonitor || this.tracking !== null;
+    return isListening || this.past !== null || this.stateList.some((state) => state.isBoundToWorker);
   }
 
   /** Its worker keeps nothing for it, so it can move to another one (rule "move in a neutral state"). */
   get isNeutral(): boolean {
     const isInTransaction = this.multi !== null || this.watched.length > 0;
-    return !this.parked && !isInTransaction && !this.isBoundToWorker && this.relayed?.isNeutral !== false;
+    return !this.parked && !isInTransaction && !this.isBoundToWorker && this.stateList.every((state) => state.canMove);
   }
 
   park(): void {
@@ -345,7 +323,7 @@ export class Session implements Listener {
   reset(): void {
     this.closePast();
     this.leave();
-    this.relayed?.end();
+    for (const state of this.stateList) state.reset();
     this.db = 0;
     this.resp = 2;
     this.name = '';
@@ -354,7 +332,5 @@ export class Session implements Listener {
     this.replyMode = REPLY_MODE.on;
     this.noEvict = false;
     this.noTouch = false;
-    this.readsReplica = false;
-    this.readMode = READ_MODE.standard;
   }
 }

@@ -3,7 +3,6 @@
  * elements of a reply of EXEC. src/engine/dispatch implements it.
  */
 
-import type { FeedRead } from '../../features/replication/feed/feed-read.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import type { Command } from './command.ts';
@@ -77,14 +76,6 @@ export interface WaitingClients {
   leave(session: Session): void;
 }
 
-/** FEED READ, for the clients of this thread. */
-export interface FeedClients {
-  /** Replies, or blocks the client until `read` finds something. `timeoutMs` 0: no timeout; null: it does not block. */
-  read(session: Session, args: Args, read: FeedRead, timeoutMs: number | null, reply: ReplyWriter): void;
-  /** Answers the blocked clients that find something now. */
-  continue(): void;
-}
-
 /** One watched key: its shard, and the watch in the shard's interest table. */
 export interface WatchedKey {
   readonly shard: number;
@@ -103,8 +94,8 @@ export interface WatchedKeys {
 
 /** A reply of EXEC with gaps, because some of its commands are answered by other threads. */
 export interface SplicedReply {
-  /** The next answer is that of a MIGRATE. These keep their order, and so do all others, but one kind can overtake the other. */
-  expectMigrate(): void;
+  /** The next answer is a deferred one (Session.isDeferred). These keep their order, and so do all others, but one kind can overtake the other. */
+  expectDeferred(): void;
   /** Puts an answer into the next gap of its kind. Returns the whole reply, or null while gaps remain. */
   fill(answer: Buffer): Buffer | null;
   /**

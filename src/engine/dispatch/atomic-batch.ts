@@ -19,13 +19,11 @@ import { INTEREST, SHARD, SHARD_F64 } from '../../storage/shard/shared-memory.ts
 import { type Command, REACH } from '../api/command.ts';
 import type { CommandContext } from '../api/command-context.ts';
 import { ERR, exceptionError } from '../api/errors.ts';
+import { BUSY, DONE, GATE, NEEDS_LATCHES, type Verdict } from '../api/verdict.ts';
 import type { TransactionMessages } from '../pubsub/transaction-messages.ts';
-import { BUSY, DONE, type Executor, GATE } from './executor.ts';
+import type { Executor } from './executor.ts';
 import { KEY_IS_MOVING } from './key-locks.ts';
 import { routeError, SEVERAL_SHARDS } from './shard-router.ts';
-
-/** Outcome of `runNested`: the command needs shards that are not latched; nothing has happened. */
-export const NEED_MORE = 3;
 
 const LOCKS = INTEREST.locks;
 const NEWEST_MS = SHARD_F64.newestMs;
@@ -94,7 +92,7 @@ export class AtomicBatch {
    * Takes the latches of all collected shards, all or none, and begins the batch. BUSY and GATE as in `Executor.execute`: nothing has
    * happened, and the caller collects again. `waits` and `priority` as in `Executor.executeWaiting`; `writes`: a command may write.
    */
-  latchCollected(reply: ReplyWriter, writes: boolean, waits: boolean, priority: boolean): number {
+  latchCollected(reply: ReplyWriter, writes: boolean, waits: boolean, priority: boolean): Verdict {
     const { executor, ctx } = this;
     const { latched, latchedMark } = this;
     let count = 0;
@@ -137,11 +135,11 @@ export class AtomicBatch {
   }
 
   /**
-   * Runs one command of the batch. Returns DONE or NEED_MORE. If the command fails before its first change, the reply is the error, and the
+   * Runs one command of the batch. Returns DONE or NEEDS_LATCHES. If the command fails before its first change, the reply is the error, and the
    * changes of the commands before it stay. Scripts can undo the whole batch (rule "scripts can be undone"): they capture the arenas of
    * `latched` after latchCollected, and restore them before releaseLatches.
    */
-  runNested(command: Command, args: Args, reply: ReplyWriter, db: number, noTouch: boolean): number {
+  runNested(command: Command, args: Args, reply: ReplyWriter, db: number, noTouch: boolean): Verdict {
     const { executor, ctx } = this;
     const error = this.route(command, args, db);
     if (error !== null) {
@@ -152,7 +150,7 @@ export class AtomicBatch {
       reply.error(ERR.CROSS_REGION);
       return DONE;
     }
-    for (let i = 0; i < ctx.heldCount; i++) if (this.latchedMark[ctx.held[i]] === 0) return NEED_MORE;
+    for (let i = 0; i < ctx.heldCount; i++) if (this.latchedMark[ctx.held[i]] === 0) return NEEDS_LATCHES;
     ctx.beginNextOfBatch(args, db, noTouch);
     this.hasMetLock = this.hasLocks && executor.locks.stopCommand(command, args);
     if (this.hasMetLock) reply.error(KEY_IS_MOVING);
@@ -177,7 +175,7 @@ export class AtomicBatch {
   }
 
   /** Ends a batch that has changed nothing, and must wait for a locked key. */
-  waitForLocks(): number {
+  waitForLocks(): Verdict {
     this.releaseLatches();
     return BUSY;
   }
@@ -208,7 +206,7 @@ export class AtomicBatch {
     // a script without keys held no latch so far, so a replica or a pause may have come (rule "decide under the latch")
     if (before === 0 && !(this.executor.isStateUnchanged() && this.ctx.isCurrent())) return this.releaseFrom(0);
     // the slot table changes without latches
-    if (this.ctx.slots !== null && !this.executor.isStateUnchanged()) return this.releaseFrom(before);
+    if (this.ctx.splitsBySlot && !this.executor.isStateUnchanged()) return this.releaseFrom(before);
     const clock = this.executor.usageStamp();
     for (let i = before; i < this.latchedCount; i++) {
       this.executor.f64s[latched[i]][NEWEST_MS] = this.ctx.nowMs;

@@ -3,8 +3,8 @@
  * these changes are as durable as the policies require (rule "durable before visible", rule "written before the reply").
  */
 
-import type { DataReplies } from '../../features/raft/data/data-replies.ts';
 import type { Command } from '../api/command.ts';
+import type { ReplyLedger } from './reply-ledger.ts';
 import { WrittenReplies } from './written-replies.ts';
 
 /** As a position: the head of the journal when the batch ends. */
@@ -22,8 +22,8 @@ export class BatchEffects {
   wrote = false;
   /** The replies that acknowledge changes. */
   readonly written = new WrittenReplies();
-  /** Null: Raft is off. */
-  replies: DataReplies | null = null;
+  /** It is null if the local journal decides alone when a change is committed. */
+  replies: ReplyLedger | null = null;
   private readonly marks: Uint8Array;
 
   constructor(shards: number) {

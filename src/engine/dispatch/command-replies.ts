@@ -1,19 +1,14 @@
 /** The end of a command: it is counted, and CLIENT REPLY decides whether its reply is sent. */
 
-import { usesData } from '../../features/raft/data/region-gate.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
-import type { Command } from '../api/command.ts';
+import { type Command, usesData } from '../api/command.ts';
 import { REPLY_MODE } from '../api/reply-mode.ts';
 import { BAD_ONCE, type ServerContext, type Session } from '../api/session.ts';
+import { ANSWERED } from '../api/verdict.ts';
 import type { BatchEffects } from './batch-effects.ts';
 import { countCall } from './call-statistics.ts';
 import type { Scripts } from './scripts.ts';
 import { execRefused } from './transactions.ts';
-
-/** The reply is in the reply buffer. */
-export const ANSWERED = 0;
-/** The session is parked: the reply comes later, through its peer. */
-export const PARKED = 1;
 
 const MINUS = 45;
 

@@ -2,9 +2,6 @@
 
 import type { DeferredCleanup } from '../../../native-free-shm/deferred-cleanup.ts';
 import { HalfSipHash } from '../../../native-free-shm/half-siphash.ts';
-import { SlotView } from '../../features/cluster/redirects/slot-view.ts';
-import { DataReplies } from '../../features/raft/data/data-replies.ts';
-import { FeedReaders } from '../../features/replication/feed/feed-readers.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import type { StreamLog } from '../../storage/backlog/stream-log.ts';
@@ -17,6 +14,7 @@ import type { Users } from '../acl/users.ts';
 import type { CommandTable } from '../api/command.ts';
 import { CommandContext } from '../api/command-context.ts';
 import { JournalTaker } from '../api/journal-taker.ts';
+import type { Placement } from '../api/placement.ts';
 import type { RecordTaker } from '../api/record-taker.ts';
 import type { ServerContext } from '../api/session.ts';
 import { StreamTaker } from '../api/stream-taker.ts';
@@ -35,6 +33,7 @@ import { ClientPasts } from './modes/client-pasts.ts';
 import { ModificationNotifier } from './modification-notifier.ts';
 import { PipelineReader } from './pipeline-reader.ts';
 import { ReadyKeys } from './ready-keys.ts';
+import type { ReplyLedger } from './reply-ledger.ts';
 import type { WorkerRings } from './ring-transport.ts';
 import { Watches } from './watches.ts';
 
@@ -71,10 +70,7 @@ export interface WorkerParts {
   fail: ExecutorParts['fail'];
   /** Creates what session commands see of the thread. */
   makeContext: (
-    own: Pick<
-      ServerContext,
-      'watches' | 'pasts' | 'blocked' | 'feedReaders' | 'users' | 'propagate' | 'raft' | 'slots' | 'usedBytes'
-    >,
+    own: Pick<ServerContext, 'watches' | 'pasts' | 'blocked' | 'users' | 'propagate' | 'usedBytes'>,
   ) => ServerContext;
   /** Gets the duration of each eviction cycle, in ms. */
   noteEviction?: (ms: number) => void;
@@ -86,7 +82,8 @@ export interface WorkerParts {
   running?: Int32Array;
 }
 
-export interface Worker {
+/** The parts that run commands on one thread. */
+export interface Engine {
   readonly ctx: CommandContext;
   readonly executor: Executor;
   readonly pipeline: PipelineReader;
@@ -97,6 +94,10 @@ export interface Worker {
   readonly dispatcher: Dispatcher;
   readonly evictor: Evictor;
   readonly localDeadlines: LocalDeadlines;
+  /** Lets `placement` decide about all commands. A feature calls it before the first one runs. */
+  usePlacement(placement: Placement): void;
+  /** Notes all replies in `ledger`, and holds what a transaction publishes until its commit. A feature calls it before the first command. */
+  useLedger(ledger: ReplyLedger): void;
 }
 
 /** The parts that all executors of a thread share. */
@@ -140,7 +141,7 @@ function propagator(ctx: CommandContext): ServerContext['propagate'] {
   };
 }
 
-export function createWorker(parts: WorkerParts): Worker {
+export function createWorker(parts: WorkerParts): Engine {
   const { access, interests, clients, pushes, rings, cleanup } = parts;
   const ctx = new CommandContext({
     ...parts,
@@ -149,10 +150,8 @@ export function createWorker(parts: WorkerParts): Worker {
     takers: recordTakers(parts),
     stream: streamTaker(parts),
   });
-  if (access.slotTable !== null) ctx.slots = new SlotView(access.slotTable);
   const shared = executorParts(parts);
   const executor = new Executor({ ...shared, ctx });
-  if (access.raft !== null) executor.batch.replies = new DataReplies(access.raft, ctx);
   const watches = new Watches(interests, access.latches, clients, cleanup);
   const queues = interests.map((table) => new WaiterQueues(table));
   const blocked = new BlockedClients({
@@ -182,27 +181,22 @@ export function createWorker(parts: WorkerParts): Worker {
   const listeners = new ModificationNotifier(interests, pushes, readyKeys, localDeadlines);
   for (const one of [ctx, serving]) {
     one.listeners = listeners;
-    one.raft = access.raft;
     one.reads = pushes.reads;
     one.scripting = parts.scripting;
   }
-  const feedReaders = new FeedReaders(blocked, executor.batch, rings.worker);
   const pasts = new ClientPasts(access, executor, cleanup, () => rings.ringSelf());
   const server = parts.makeContext({
     pasts,
     watches,
     blocked,
-    feedReaders,
     users: parts.users,
     propagate: propagator(ctx),
-    raft: access.raft,
-    slots: ctx.slots,
     usedBytes: () => executor.memory.usedBytes(),
   });
   const timing = new CommandTiming(parts.commands.byId, server, parts.steadyMs, ctx, parts.reply, parts.running);
   const evictor = new Evictor(executor, parts.steadyMs, parts.noteEviction ?? (() => {}));
-  // a Raft follower cannot evict, and must still queue the commands of MULTI: its leader decides
-  const facts = { ...parts.facts, overMemory: () => executor.memory.isRefusing() && access.raft?.leadsAny !== false };
+  // A node that leads no shard cannot evict, and must still queue the commands of MULTI, because their leader decides.
+  const facts = { ...parts.facts, overMemory: () => executor.memory.isRefusing() && ctx.placement?.leadsAny !== false };
   const dispatcher = new Dispatcher({
     pasts,
     ...{ server, watches, blocked, executor, timing, readyKeys, rings, facts, evictor, reply: parts.reply },
@@ -219,5 +213,15 @@ export function createWorker(parts: WorkerParts): Worker {
     dispatcher,
     evictor,
     localDeadlines,
+    usePlacement(placement) {
+      ctx.placement = serving.placement = server.placement = dispatcher.placement = placement;
+      ctx.isAdmitted = true;
+    },
+    useLedger(ledger) {
+      executor.batch.replies = ledger;
+      ctx.keyChanges.isOn = true;
+      dispatcher.transactions.atomicBatch.messages = pushes.transactionMessages;
+      pushes.defersMessages = true;
+    },
   };
 }

@@ -7,31 +7,29 @@
  *             PausedCommands                         WaitingCommands, or ForwardedCommands to the owner of the shard
  *
  * Invariant 1: a parked session runs no further command until its reply has come, so each client sees its commands run in order. It is
- *              in one place only: PausedCommands, WaitingCommands, ForwardedCommands, BlockedClients, KeyMoves, or with the acceptor.
+ *              in one place only: PausedCommands, WaitingCommands, ForwardedCommands, BlockedClients, a feature, or with the acceptor.
  */
 
 import type { LatchPriority } from '../../../native-free-shm/latch-priority.ts';
 import { heldByMe } from '../../../native-free-shm/latch-watch.ts';
-import { LostSlots } from '../../features/cluster/redirects/lost-slots.ts';
-import { REFUSED, RUNS, SlotGate } from '../../features/cluster/redirects/slot-gate.ts';
-import { HERE, RegionGate, SEVERAL_REGIONS } from '../../features/raft/data/region-gate.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { GATE_BITS, GENERATION_BITS, PROCESS_BITS, STATE } from '../../storage/shard/shared-memory.ts';
 import type { Command, CommandTable } from '../api/command.ts';
-import { ERR } from '../api/errors.ts';
+import type { Placement } from '../api/placement.ts';
 import { REPLY_MODE } from '../api/reply-mode.ts';
-import { ASKING, type ServerContext, type Session } from '../api/session.ts';
+import type { ServerContext, Session } from '../api/session.ts';
 import { FLAG } from '../api/spec.ts';
 import { QUEUED_HEAP_BYTES, type Transaction } from '../api/transaction.ts';
+import { ANSWERED, BUSY, CONFIRM, DONE, GATE, LATER, PARKED, REDIRECT, RUN, type Verdict } from '../api/verdict.ts';
 import type { PushHub } from '../pubsub/push-hub.ts';
 import { COUNTER } from '../stats/server-counters.ts';
 import type { BlockedClients } from './blocked-clients.ts';
 import { reportFailure } from './command-failures.ts';
-import { ANSWERED, CommandReplies, PARKED } from './command-replies.ts';
+import { CommandReplies } from './command-replies.ts';
 import type { CommandTiming } from './command-timing.ts';
 import type { Evictor } from './evictor.ts';
-import { DONE, type Executor, GATE } from './executor.ts';
+import type { Executor } from './executor.ts';
 import { ForwardedCommands } from './forwarded-commands.ts';
 import {
   FEW_ARGUMENTS,
@@ -61,12 +59,6 @@ import { Transactions } from './transactions.ts';
 import { WaitingCommands } from './waiting-commands.ts';
 import type { Watches } from './watches.ts';
 
-/** The command has to wait for the end of the script that runs on this thread; nothing was done. */
-export const LATER = 3;
-/** Between MULTI and EXEC: the command is not one of those that are queued. */
-const NOT_QUEUED = 2;
-
-const NOT_LEADER = 'CLUSTERDOWN This node does not lead the region';
 const CHANGES = COUNTER.changes;
 const QUEUE_FULL = 'OOM there is no room for another queued command';
 const COMMANDS_PROCESSED = COUNTER.commandsProcessed;
@@ -74,17 +66,6 @@ const SINGLE_SHARD_COMMANDS = COUNTER.singleShardCommands;
 const OWNER_COMMANDS = COUNTER.ownerCommands;
 /** With maxmemory, a batch of a pipeline runs only if this much more would fit. */
 const BATCH_BYTES = 32 * 1024;
-
-/** The relay leaves the command to the dispatcher. */
-export const RUNS_HERE = 4;
-
-/** With Raft: brings commands to the leader (src/features/raft/proxy). */
-export interface Relay {
-  /** Sees each command first. Returns RUNS_HERE, or as `dispatch`; after ANSWERED the reply may come later. `bits`: the state word. */
-  take(session: Session, command: Command | null, args: Args, bits: number): number;
-  /** Takes a command that the region gate has not admitted after RUNS_HERE. */
-  retry(session: Session, command: Command, args: Args): number;
-}
 
 export interface DispatcherParts {
   server: ServerContext;
@@ -108,15 +89,8 @@ export interface DispatcherParts {
 export class Dispatcher {
   /** With the setting `cross-shard ring`, commands of a single shard run on the worker that owns it. */
   ringMode = false;
-  /** Null: Raft is off. */
-  readonly regionGate: RegionGate | null;
-  /** Both are null unless cluster mode is on. */
-  readonly slotGate: SlotGate | null;
-  private readonly lostSlots: LostSlots | null;
-  /** With Raft the worker that holds a reply must know what the command has read and written. The slot gate needs the session. */
-  private readonly mayForward: boolean;
-  /** Null: commands that this node cannot serve are refused. */
-  relay: Relay | null = null;
+  /** It is null on a server that has all its data alone. */
+  placement: Placement | null = null;
   readonly scripts: Scripts;
   readonly pipelineBatch: PipelineBatch;
   private readonly server: ServerContext;
@@ -151,10 +125,6 @@ export class Dispatcher {
     this.commands = executor.commands;
     this.executor = executor;
     this.facts = parts.facts;
-    this.regionGate = server.raft === null ? null : new RegionGate(server.raft, executor);
-    const slotGate = (this.slotGate = server.slots === null ? null : new SlotGate(server.slots, executor));
-    this.lostSlots = slotGate === null ? null : new LostSlots(slotGate, parts);
-    this.mayForward = this.regionGate === null && slotGate === null;
     this.memory = executor.memory;
     this.evictor = parts.evictor;
     this.reply = reply;
@@ -167,7 +137,7 @@ export class Dispatcher {
     this.ownerOf = parts.ownerOf;
     const transactions = (this.transactions = new Transactions(parts));
     const { atomicBatch, modes } = transactions;
-    const scripts = (this.scripts = new Scripts({ ...parts, atomicBatch, modes, slotGate, runtime: server.scripting }));
+    const scripts = (this.scripts = new Scripts({ ...parts, atomicBatch, modes, runtime: server.scripting }));
     transactions.scripts = scripts;
     const replies = (this.replies = new CommandReplies({ server, reply, scripts, batch: executor.batch }));
     const runAgain = (session: Session, command: Command, args: Args): void =>
@@ -179,19 +149,18 @@ export class Dispatcher {
     const { reads } = server.pushes;
     const forwarded = (this.forwarded = new ForwardedCommands({ ...parts, transport, replies, reads }));
     this.waiting = new WaitingCommands({
-      ...{ ...parts, transport, replies, forwarded, transactions, scripts, slotGate },
-      regionGate: this.regionGate,
+      ...{ ...parts, transport, replies, forwarded, transactions, scripts },
       dispatchAgain: this.dispatchAgain,
     });
   }
 
   /** Runs a command. Returns ANSWERED, or PARKED. */
-  dispatch(session: Session, args: Args): number {
+  dispatch(session: Session, args: Args): Verdict {
     return this.dispatchCommand(session, this.commands.lookup(args), args);
   }
 
   /** The same where the command has been looked up. `command` null: it is unknown. */
-  dispatchCommand(session: Session, command: Command | null, args: Args): number {
+  dispatchCommand(session: Session, command: Command | null, args: Args): Verdict {
     const start = this.reply.pos;
     const changes = this.counters[CHANGES];
     try {
@@ -204,29 +173,26 @@ export class Dispatcher {
   }
 
   /** Answers a command that has thrown `error` without changing data. Its reply so far begins at `start`. */
-  private answerFailure(session: Session, command: Command | null, error: unknown, start: number): number {
+  private answerFailure(session: Session, command: Command | null, error: unknown, start: number): Verdict {
     const text = reportFailure(session, command, error);
     this.executor.batch.written.takeBack(this.reply, start);
-    if (!session.parked && session.relayed?.isBusy !== true) return this.replies.refuse(session, command, text, start);
+    if (!session.parked && session.busyState === undefined) return this.replies.refuse(session, command, text, start);
     // Another thread or node may still answer, so the client could not tell which reply belongs to which command.
     session.peer?.close();
     return PARKED;
   }
 
-  private checkAndRun(session: Session, command: Command | null, args: Args): number {
+  private checkAndRun(session: Session, command: Command | null, args: Args): Verdict {
     const reply = this.reply;
     const start = reply.pos;
     const bits = this.facts.stateBits();
     if ((bits & GENERATION_BITS) !== this.generation) this.renew(bits);
-    if (this.relay !== null) {
-      const outcome = this.relay.take(session, command, args, bits);
-      if (outcome !== RUNS_HERE) return outcome;
-    }
-    let waitsForSlot = false;
-    if (this.slotGate !== null) {
-      const verdict = this.slotGate.arrive(session, command, args, bits);
-      if (verdict === REFUSED) return this.redirect(session, command!, args, start);
-      waitsForSlot = verdict !== RUNS;
+    let isHeld = false;
+    if (this.placement !== null) {
+      const verdict = this.placement.arrive(session, command, args, bits);
+      if (verdict === REDIRECT) return this.redirect(session, command!, args, start);
+      isHeld = verdict === BUSY || verdict === CONFIRM;
+      if (verdict !== RUN && !isHeld) return verdict;
     }
     // most commands pass these conditions; refuseByForm has them in full
     if (
@@ -241,21 +207,21 @@ export class Dispatcher {
       const refusal = refuseByForm(session, command, args);
       if (refusal !== null || command === null) return this.replies.refuse(session, command, refusal!, start);
       if (session.multi !== null) {
-        const outcome = this.inMulti(session, command, args, bits, waitsForSlot);
-        if (outcome !== NOT_QUEUED) return outcome;
+        const outcome = this.inMulti(session, command, args, bits, isHeld);
+        if (outcome !== RUN) return outcome;
       }
       this.executor.ctx.session = session;
     }
-    if (session.feed !== null) {
+    if (session.isReplica) {
       // the acknowledgements of a replica pass in every state, also during CLIENT PAUSE
       session.lastCommand = command.id;
       const refusal = refuseToReplica(command);
       if (refusal !== null) return this.replies.refuse(session, command, refusal, start);
     } else if ((bits & GATE_BITS) !== 0 || this.memory.isLimited) {
-      const region = this.admit(session, command, args, bits);
-      if (region !== HERE) return this.passOn(session, command, args, region, start);
+      const verdict = this.placement?.admit(session, command, args, bits) ?? RUN;
+      if (verdict !== RUN) return verdict;
       this.evictor.makeRoomFor(command, args, session.db);
-      const refusal = refuseByState(command, this.facts, waitsForSlot ? whileSlotWaits(bits) : bits);
+      const refusal = refuseByState(command, this.facts, isHeld ? whileSlotWaits(bits) : bits);
       if (refusal !== null) return this.replies.refuse(session, command, refusal, start);
       if (isPaused(command.flagBits, bits) && isPaused(this.flagsOf(command, args), bits)) {
         this.paused.add(session, args, bits);
@@ -272,7 +238,7 @@ export class Dispatcher {
     session.lastCommand = command.id;
     const began = --this.untimedCalls[command.id] < 0 ? this.timing.begin(command.id) : 0;
     if (this.pushes.log.anyMonitor) feedMonitors(this.pushes.log, session, command, args);
-    if (waitsForSlot) return this.waitForSlot(session, command, args);
+    if (isHeld) return this.hold(session, command, args);
     if (hasMode && usesKeys(command)) return this.runAsBatch(session, command, args, bits, began, start);
     if (command.session !== null) {
       if (command.isScript) return this.runAsBatch(session, command, args, bits, began, start);
@@ -297,7 +263,7 @@ export class Dispatcher {
     this.executor.gateBits = bits & PROCESS_BITS;
     const outcome = this.executor.execute(command, args, reply, session.db, session.noTouch);
     if (outcome === DONE) {
-      if (command.runsOnClientThread && (session.blocked !== null || session.isMovingKeys)) return PARKED;
+      if (command.runsOnClientThread && (session.blocked !== null || session.isDeferred)) return PARKED;
       if (began !== 0) this.timing.end(command, args, began, session);
       return this.replies.finish(session, command, start);
     }
@@ -307,27 +273,21 @@ export class Dispatcher {
     return this.forward(session, command, args, shard);
   }
 
-  /** As RegionGate.admit. While the process starts, or a script of this thread runs, the other gate refuses. */
-  private admit(session: Session, command: Command, args: Args, bits: number): number {
-    if ((bits & (STATE.raft | STATE.loading)) !== STATE.raft || this.executor.ctx.inScript) return HERE;
-    return this.regionGate!.admit(session, command, args);
+  /** Answers a command that has not begun with an error. */
+  refuse(session: Session, command: Command, error: string): Verdict {
+    return this.replies.refuse(session, command, error, this.reply.pos);
   }
 
-  private passOn(session: Session, command: Command, args: Args, region: number, start: number): number {
-    if (region === SEVERAL_REGIONS) return this.replies.refuse(session, command, ERR.CROSS_REGION, start);
-    return this.relay?.retry(session, command, args) ?? this.replies.refuse(session, command, NOT_LEADER, start);
-  }
-
-  /** The slot gate has refused. Errors of form and rights come first: a stranger must not learn the addresses of the nodes. */
-  private redirect(session: Session, command: Command, args: Args, start: number): number {
+  /** The command belongs to another node. Errors of form and rights come first: a stranger must not learn the addresses of the nodes. */
+  private redirect(session: Session, command: Command, args: Args, start: number): Verdict {
     const refusal = refuseByForm(session, command, args);
     if (refusal !== null) return this.replies.refuse(session, command, refusal, start);
     session.lastCommand = command.id;
-    return this.replies.redirect(session, command, this.slotGate!.error, start);
+    return this.replies.redirect(session, command, this.placement!.error, start);
   }
 
-  /** Requests in open or held slots run from WaitingCommands, which keeps their checks off the usual path. */
-  private waitForSlot(session: Session, command: Command, args: Args): typeof PARKED {
+  /** Requests that the placement holds or must confirm run from WaitingCommands, which keeps their checks off the usual path. */
+  private hold(session: Session, command: Command, args: Args): typeof PARKED {
     this.waiting.add(session, command, args, session.tracking !== null && this.takesTracks(session));
     return PARKED;
   }
@@ -358,11 +318,11 @@ export class Dispatcher {
   }
 
   private isForwarded(shard: number): boolean {
-    return this.ringMode && this.mayForward && this.ownerOf[shard] !== this.transport.worker;
+    return this.ringMode && this.placement === null && this.ownerOf[shard] !== this.transport.worker;
   }
 
   /** Runs a command while a slow script runs on this thread. Only few commands may: the others get BUSY, or LATER. */
-  dispatchInScript(session: Session, args: Args): number {
+  dispatchInScript(session: Session, args: Args): Verdict {
     const command = this.commands.lookup(args);
     const mayRun = command !== null && (command.runsTransaction || (command.flagBits & FLAG.allow_busy) !== 0);
     // EXEC and DISCARD need latches to end the watches
@@ -393,7 +353,7 @@ export class Dispatcher {
     bits: number,
     began: number,
     start: number,
-  ): number {
+  ): Verdict {
     this.pushes.reads.begin(session, session.tracking !== null && this.takesTracks(session));
     this.executor.gateBits = bits & PROCESS_BITS;
     const runner = command.isScript ? this.scripts : this.transactions.modes;
@@ -410,29 +370,29 @@ export class Dispatcher {
     return tracks;
   }
 
-  /** A command behind MULTI, EXEC included. Returns NOT_QUEUED for a command that runs at once. */
-  private inMulti(session: Session, command: Command, args: Args, bits: number, waitsForSlot: boolean): number {
+  /** A command behind MULTI, EXEC included. Returns RUN for a command that runs at once. */
+  private inMulti(session: Session, command: Command, args: Args, bits: number, isHeld: boolean): Verdict {
     const transaction = session.multi!;
     const start = this.reply.pos;
     if ((bits & GATE_BITS) === 0 && !this.memory.isLimited && command.isPlain && command.run !== null) {
       return this.queue(session, transaction, command, args, command.flagBits, start);
     }
-    const region = command.runsTransaction ? this.admit(session, command, args, bits) : HERE;
-    if (region !== HERE) return this.passOn(session, command, args, region, start);
+    const verdict = command.runsTransaction ? (this.placement?.admit(session, command, args, bits) ?? RUN) : RUN;
+    if (verdict !== RUN) return verdict;
     this.evictor.makeRoomFor(command, args, session.db);
     const { duringMulti } = command.spec;
     const flags = command.runsTransaction ? transaction.gateFlags(command) : this.flagsOf(command, args);
-    // a shutdown refuses only EXEC: a Raft follower still passes the transaction on to the leader
+    // a shutdown refuses only EXEC: another node may still run the transaction
     let state = command.runsTransaction ? bits : bits & ~STATE.shuttingDown;
-    if (waitsForSlot) state = whileSlotWaits(state);
+    if (isHeld) state = whileSlotWaits(state);
     const refusal = refuseByFlags(flags, this.facts, state);
     if (refusal !== null) return this.replies.refuse(session, command, refusal, start);
     if (isPaused(flags, bits)) {
       this.paused.add(session, args, bits);
       return PARKED;
     }
-    if (command.runsTransaction) return this.exec(session, command, args, bits, waitsForSlot);
-    if (duringMulti === 'runs' || duringMulti === 'ends') return NOT_QUEUED;
+    if (command.runsTransaction) return this.exec(session, command, args, bits, isHeld);
+    if (duringMulti === 'runs' || duringMulti === 'ends') return RUN;
     session.lastCommand = command.id;
     if (duringMulti === 'refused') {
       this.counters[COMMANDS_PROCESSED]++;
@@ -449,7 +409,7 @@ export class Dispatcher {
     args: Args,
     flags: number,
     start: number,
-  ): number {
+  ): Verdict {
     if (!session.heap.reserve(QUEUED_HEAP_BYTES)) return this.replies.refuse(session, command, QUEUE_FULL, start);
     multi.reservedBytes += QUEUED_HEAP_BYTES;
     session.lastCommand = command.id;
@@ -458,11 +418,11 @@ export class Dispatcher {
     return ANSWERED;
   }
 
-  private exec(session: Session, command: Command, args: Args, bits: number, waitsForSlot: boolean): number {
+  private exec(session: Session, command: Command, args: Args, bits: number, isHeld: boolean): Verdict {
     const start = this.reply.pos;
     this.counters[COMMANDS_PROCESSED]++;
     session.lastCommand = command.id;
-    if (waitsForSlot) return this.waitForSlot(session, command, args);
+    if (isHeld) return this.hold(session, command, args);
     const began = --this.untimedCalls[command.id] < 0 ? this.timing.begin(command.id) : 0;
     this.executor.gateBits = bits & PROCESS_BITS;
     this.pushes.reads.begin(session, session.tracks);
@@ -483,7 +443,8 @@ export class Dispatcher {
   }
 
   private forward(session: Session, command: Command, args: Args, shard: number): typeof PARKED {
-    if (!this.mayForward) return this.wait(session, command, args);
+    // A placement needs the session, which stays on this worker.
+    if (this.placement !== null) return this.wait(session, command, args);
     const owner = this.ownerOf[shard];
     // it runs here if the shard has just moved to this worker, or if it is too long for a message
     if (owner === this.transport.worker || !this.forwarded.forward(session, command, args, owner))
@@ -504,7 +465,7 @@ export class Dispatcher {
     this.notifyServed();
     if (this.readyKeys.isUnsettled) this.transport.pollAgain();
     this.pushes.log.ringListeners();
-    this.pushes.busLog?.ringListeners();
+    this.pushes.remoteLog?.ringListeners();
     this.server.replication.ringFeeders();
     this.transport.publish();
   }
@@ -528,7 +489,7 @@ export class Dispatcher {
    */
   poll(): boolean {
     this.transport.receive(this.onMessage);
-    if (!this.executor.ctx.inScript) this.lostSlots?.check();
+    if (!this.executor.ctx.inScript) this.placement?.poll();
     this.waiting.retry();
     this.paused.resume(this.facts.stateBits(), this.dispatchAgain);
     this.publish();
@@ -550,7 +511,7 @@ export class Dispatcher {
     const { resp, most } = reply;
     reply.resp = session.resp;
     reply.most = start + (session.peer?.outputRoom ?? 0);
-    if (session.asking === ASKING.now && session.multi === null) session.asking = ASKING.next;
+    this.placement?.repeat(session);
     const outcome = this.dispatch(session, args);
     reply.resp = resp;
     reply.most = most;

@@ -27,6 +27,7 @@ import { ERR, exceptionError } from '../api/errors.ts';
 import { KeyVersions } from '../api/key-versions.ts';
 import type { LargeValues } from '../api/large-values.ts';
 import { FLAG } from '../api/spec.ts';
+import { BUSY, DONE, GATE, type Verdict } from '../api/verdict.ts';
 import type { Listener } from '../pubsub/push-listener.ts';
 import type { ReadTracking } from '../pubsub/read-tracking.ts';
 import { BatchEffects } from './batch-effects.ts';
@@ -38,13 +39,6 @@ import { VersionedCommands } from './modes/versioned-commands.ts';
 import { ShardRouter } from './shard-router.ts';
 import { ShardTime, TOLERANCE_MS } from './shard-time.ts';
 import { ShownKeys } from './shown-keys.ts';
-
-/** Outcomes of `execute`. */
-export const DONE = 0;
-/** A latch is busy, a key is locked, or a shard is ahead of the clock; nothing has happened. */
-export const BUSY = 1;
-/** The state of the server has changed since the gate; nothing has happened. */
-export const GATE = 2;
 
 // a constant of this module is an immediate in compiled code, a field of an imported object is not
 const NEWEST_MS = SHARD_F64.newestMs;
@@ -146,7 +140,7 @@ export class Executor {
   // ---- a single command
 
   /** Runs a routed data command. Returns DONE, BUSY or GATE. */
-  execute(command: Command, args: Args, reply: ReplyWriter, db: number, noTouch: boolean): number {
+  execute(command: Command, args: Args, reply: ReplyWriter, db: number, noTouch: boolean): Verdict {
     const { ctx, latching } = this;
     if (command.isWrite) {
       if (this.journalLags()) return BUSY;
@@ -170,7 +164,7 @@ export class Executor {
     db: number,
     noTouch: boolean,
     priority: boolean,
-  ): number {
+  ): Verdict {
     const { latching } = this;
     if (command.isWrite) {
       if (this.journalLags()) {
@@ -187,7 +181,7 @@ export class Executor {
   }
 
   /** Runs a command under its latches and releases them. */
-  private runHeld(command: Command, args: Args, reply: ReplyWriter, db: number, noTouch: boolean): number {
+  private runHeld(command: Command, args: Args, reply: ReplyWriter, db: number, noTouch: boolean): Verdict {
     if (!this.checkState()) return GATE;
     const { ctx, batch } = this;
     const now = this.enterShards();
@@ -469,7 +463,7 @@ export class Executor {
   }
 
   /** Blocked clients must be served first in a held shard (rule "serve before release"): releases the latches. */
-  giveWay(): number {
+  giveWay(): Verdict {
     this.latching.release();
     return GATE;
   }

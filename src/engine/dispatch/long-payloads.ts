@@ -5,7 +5,8 @@ import type { Args } from '../../resp/args.ts';
 import { LONG_PAYLOAD_BYTES, PayloadBuild } from '../../storage/keyspace/payload-build.ts';
 import { hasPayloadForm } from '../../storage/keyspace/rdb-payload.ts';
 import type { Command } from '../api/command.ts';
-import { BUSY, type Executor, GATE } from './executor.ts';
+import { BUSY, GATE, type Verdict } from '../api/verdict.ts';
+import type { Executor } from './executor.ts';
 
 export function hasLongPayload({ payloadArg }: Command, args: Args): boolean {
   if (payloadArg === 0 || args.length(payloadArg) <= LONG_PAYLOAD_BYTES) return false;
@@ -20,7 +21,7 @@ export function beginBuild({ ctx }: Executor, { payloadArg }: Command, args: Arg
 }
 
 /** For a routed command. BUSY, or GATE after a step: the command is tried again in the next event loop iteration. */
-export function continueBuild(executor: Executor, build: PayloadBuild, priority: boolean): number {
+export function continueBuild(executor: Executor, build: PayloadBuild, priority: boolean): Verdict {
   if (!executor.latching.acquireWaiting(priority)) return BUSY;
   try {
     build.step();

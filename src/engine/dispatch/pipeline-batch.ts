@@ -14,8 +14,6 @@
  *              after the one that passes MOST_MS.
  */
 
-import type { SlotGate } from '../../features/cluster/redirects/slot-gate.ts';
-import { LINK_STATE } from '../../features/raft/relayed.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { GENERATION_BITS, PROCESS_BITS } from '../../storage/shard/shared-memory.ts';
@@ -23,8 +21,9 @@ import type { User } from '../acl/user.ts';
 import type { Command } from '../api/command.ts';
 import type { CommandContext } from '../api/command-context.ts';
 import { mayRun } from '../api/permission.ts';
+import type { Placement } from '../api/placement.ts';
 import { REPLY_MODE } from '../api/reply-mode.ts';
-import { ASKING, type Session } from '../api/session.ts';
+import type { Session } from '../api/session.ts';
 import type { CommandStats } from '../stats/command-stats.ts';
 import { COUNTER } from '../stats/server-counters.ts';
 import { SPIN_MICROS } from './command-latches.ts';
@@ -47,7 +46,7 @@ const UNTIMED = -1;
 export interface PipelineHost {
   /** See Dispatcher. */
   readonly generation: number;
-  readonly slotGate: SlotGate | null;
+  readonly placement: Placement | null;
   renew(stateBits: number): void;
   countUse(session: Session, shard: number, commands: number): void;
   /** May commands of this shard run in batches? No while clients use MONITOR, with maxmemory, and for shards that another worker serves. */
@@ -66,7 +65,6 @@ export class PipelineBatch {
   private readonly untimedCalls: Int32Array;
   private readonly replies: CommandReplies;
   private readonly host: PipelineHost;
-  private readonly slotGate: SlotGate | null;
   /** By place in the pipeline: the time of the command in milliseconds, or UNTIMED. */
   private readonly took = new Float64Array(MOST_COMMANDS);
   /** By place in the pipeline: the result of CommandTiming.isExact. */
@@ -104,7 +102,6 @@ export class PipelineBatch {
     this.untimedCalls = parts.timing.countdown;
     this.replies = parts.replies;
     this.host = parts.host;
-    this.slotGate = parts.host.slotGate;
   }
 
   /**
@@ -120,7 +117,7 @@ export class PipelineBatch {
     if ((this.stateBits & (first!.gateBits | second!.gateBits)) !== 0) return 0;
     if ((this.stateBits & GENERATION_BITS) !== this.host.generation) this.host.renew(this.stateBits);
     this.restricted = session.user.isUnrestricted ? null : session.user;
-    this.slotGate?.follow(this.stateBits);
+    if (this.host.placement?.beginBatch(session, this.stateBits) === false) return 0;
     if (!this.isAllowed(session, first!, all[from])) return 0;
     let i = from;
     do {
@@ -204,7 +201,7 @@ export class PipelineBatch {
 
   /** What is not allowed is left to the dispatcher, which refuses it. */
   private isAllowed(session: Session, command: Command, args: Args): boolean {
-    if (this.slotGate !== null && !this.slotGate.isFree(session, command, args.keySlot)) return false;
+    if (this.host.placement?.admitsBatch(session, command, args.keySlot) === false) return false;
     return this.restricted === null || mayRun(this.restricted, command, args);
   }
 
@@ -224,11 +221,8 @@ export class PipelineBatch {
       session.authenticated &&
       session.multi === null &&
       !session.hasMode &&
-      session.asking === ASKING.no &&
       session.tracking === null &&
       !session.isSubscriber &&
-      session.relayed === null &&
-      session.linkState !== LINK_STATE.refused &&
       session.replyMode === REPLY_MODE.on
     );
   }

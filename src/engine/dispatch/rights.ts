@@ -33,9 +33,9 @@ export function refuseByRights(session: Session, command: Command, args: Args): 
 
 /** The same for a command that a script calls. The node of a relayed client cannot see that call, so its rights are checked here. */
 export function refuseInScript(session: Session, command: Command, args: Args): string | null {
-  const { user, linkRights } = session;
+  const { user, scriptUser } = session;
   const error = user.isUnrestricted ? null : refuse(session, command, args, true, IN_SCRIPT);
-  return error ?? (linkRights === null ? null : refuse(session, command, args, true, IN_SCRIPT, linkRights.user));
+  return error ?? (scriptUser === null ? null : refuse(session, command, args, true, IN_SCRIPT, scriptUser));
 }
 
 /** The same for a command of EXEC: the rights may have changed since it was queued. */

@@ -11,9 +11,6 @@
  * Invariant 3: as in EXEC, no command waits, and all see the same time.
  */
 
-import { NO_SLOT } from '../../features/cluster/redirects/request-keys.ts';
-import { ScriptSlots } from '../../features/cluster/redirects/script-slots.ts';
-import type { SlotGate } from '../../features/cluster/redirects/slot-gate.ts';
 import type { Args } from '../../resp/args.ts';
 import { parseLong } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
@@ -23,6 +20,7 @@ import type { Command } from '../api/command.ts';
 import { ALLOWED, findDryRunDenial } from '../api/permission.ts';
 import type { ServerContext, Session } from '../api/session.ts';
 import { FLAG } from '../api/spec.ts';
+import { DONE, NEEDS_LATCHES, type Verdict } from '../api/verdict.ts';
 import { type KnownCommand, OUTCOME, type ScriptEngine, type ScriptHost } from '../scripting/engine.ts';
 import { RecentNames } from '../scripting/recent-names.ts';
 import type { ScriptHeader } from '../scripting/script-header.ts';
@@ -30,12 +28,12 @@ import type { ScriptRuntime } from '../scripting/script-runtime.ts';
 import { scriptSha } from '../scripting/script-sha.ts';
 import { RUNS, TEXT_BYTES } from '../scripting/script-store.ts';
 import { COUNTER } from '../stats/server-counters.ts';
-import { type AtomicBatch, NEED_MORE } from './atomic-batch.ts';
+import type { AtomicBatch } from './atomic-batch.ts';
 import { BatchUndo } from './batch-undo.ts';
 import { countCall } from './call-statistics.ts';
 import { runNestedSessionCommand } from './command-failures.ts';
 import type { CommandTiming } from './command-timing.ts';
-import { DONE, type Executor } from './executor.ts';
+import type { Executor } from './executor.ts';
 import { type GateFacts, refuseByFlags, refuseStale } from './gate.ts';
 import type { SessionModes } from './modes/session-modes.ts';
 import { feedMonitors } from './monitor-feed.ts';
@@ -92,7 +90,7 @@ function formOf({ spec: { name } }: Command): CallForm {
 }
 
 function declaredSlot({ keys }: Called, { buf, starts, ends }: Args): number {
-  return keys === 0 ? NO_SLOT : slotOf(buf, starts[FIRST_KEY], ends[FIRST_KEY]);
+  return keys === 0 ? -1 : slotOf(buf, starts[FIRST_KEY], ends[FIRST_KEY]);
 }
 
 export class Scripts implements ScriptHost {
@@ -101,8 +99,6 @@ export class Scripts implements ScriptHost {
   private readonly atomicBatch: AtomicBatch;
   /** Null: no client runs the scripts. */
   private readonly modes: SessionModes | null;
-  /** Null: cluster mode is off. */
-  private readonly slots: ScriptSlots | null;
   private readonly runtime: ScriptRuntime;
   private readonly facts: GateFacts;
   private readonly counters: Float64Array;
@@ -139,7 +135,6 @@ export class Scripts implements ScriptHost {
     executor: Executor;
     atomicBatch: AtomicBatch;
     modes?: SessionModes;
-    slotGate?: SlotGate | null;
     runtime: ScriptRuntime;
     facts: GateFacts;
     counters: Float64Array;
@@ -150,7 +145,6 @@ export class Scripts implements ScriptHost {
     this.executor = parts.executor;
     this.atomicBatch = parts.atomicBatch;
     this.modes = parts.modes ?? null;
-    this.slots = parts.slotGate ? new ScriptSlots(parts.slotGate, (shard) => this.latchShard(shard)) : null;
     this.runtime = parts.runtime;
     this.facts = parts.facts;
     this.counters = parts.counters;
@@ -160,7 +154,7 @@ export class Scripts implements ScriptHost {
   }
 
   /** As Transactions.run, for a script command. */
-  run(session: Session, command: Command, args: Args, reply: ReplyWriter, waits: boolean, priority: boolean): number {
+  run(session: Session, command: Command, args: Args, reply: ReplyWriter, waits: boolean, priority: boolean): Verdict {
     this.isErrorCounted = false;
     const called = this.resolve(command, args);
     if (typeof called === 'string') {
@@ -289,7 +283,7 @@ export class Scripts implements ScriptHost {
     const { flags, name, isFunction, keys } = asked;
     const mayWrite = !flags.has('no-writes');
     const ignoresMemory = flags.has('allow-oom') || !mayWrite;
-    if (this.slots !== null && flags.has('no-cluster')) return NO_CLUSTER;
+    if (this.executor.ctx.splitsBySlot && flags.has('no-cluster')) return NO_CLUSTER;
     if (asked.readsOnly && mayWrite) return WRITES_IN_RO;
     const staleFlag = flags.has('allow-stale') ? FLAG.stale : 0;
     const refusal = mayWrite
@@ -323,7 +317,7 @@ export class Scripts implements ScriptHost {
     this.calledArgs = args;
     this.restart = this.wrote = this.reads = false;
     this.isStale = refuseStale(0, this.stateBits()) !== null;
-    this.slots?.begin(declaredSlot(called, args), called.crossesSlots);
+    ctx.placement?.beginScript(declaredSlot(called, args), called.crossesSlots, this.latchForPlacement);
     ctx.session = session;
     ctx.isBatch = ctx.inScript = true;
     if (!isExecuting) session.executionMicros = 0;
@@ -385,7 +379,7 @@ export class Scripts implements ScriptHost {
     }
     if (this.runtime.store.isKilled(this.server.thread)) return false;
     const command = (known as Command | null | undefined) ?? this.executor.commands.lookup(args);
-    const refusal = this.refuse(command, args) ?? this.refuseBySlot(command!, args);
+    const refusal = this.refuse(command, args) ?? this.refuseByPlacement(command!, args);
     if (refusal !== null || command === null) {
       if (this.restart) return false;
       if (command !== null) this.server.commandStats.rejected(command.id);
@@ -422,7 +416,7 @@ export class Scripts implements ScriptHost {
     // Inside EXEC, the replies of earlier commands may still wait for their long values.
     const { pinned } = executor.large;
     let outcome = atomicBatch.runNested(command, args, reply, session.db, session.noTouch);
-    if (outcome === NEED_MORE) {
+    if (outcome === NEEDS_LATCHES) {
       if (!this.latchMore(ctx.held, ctx.heldCount)) return false;
       outcome = atomicBatch.runNested(command, args, reply, session.db, session.noTouch);
       if (outcome !== DONE) throw new Error(`${command.fullName} needs another shard on its second run`);
@@ -445,10 +439,14 @@ export class Scripts implements ScriptHost {
     return this.atomicBatch.holds(shard) || this.latchMore(Int32Array.of(shard), 1) || this.startAgain();
   }
 
-  private refuseBySlot(command: Command, args: Args): string | null {
+  private refuseByPlacement(command: Command, args: Args): string | null {
     const { ctx } = this.executor;
-    return this.slots === null || ctx.obeysMaster ? null : this.slots.refuse(this.session!, command, args, ctx.nowMs);
+    return ctx.placement === null || ctx.obeysMaster
+      ? null
+      : ctx.placement.checkScriptCall(this.session!, command, args);
   }
+
+  private readonly latchForPlacement = (shard: number): boolean => this.latchShard(shard);
 
   private startAgain(): false {
     this.restart = true;
@@ -524,7 +522,7 @@ export class Scripts implements ScriptHost {
   allows(args: Args): boolean | null {
     const command = this.executor.commands.lookup(args);
     if (command === null || command.isContainer) return null;
-    const users = [this.session?.user, this.session?.linkRights?.user];
+    const users = [this.session?.user, this.session?.scriptUser ?? undefined];
     // a library that is being loaded has no user
     return users.every((user) => user === undefined || findDryRunDenial(user, command, args) === ALLOWED);
   }

@@ -4,7 +4,6 @@
  */
 
 import type { Latch } from '../../../native-free-shm/latch.ts';
-import { MODE } from '../../features/raft/raft-memory.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { estimateLifetimes } from '../../storage/shard/lifetimes.ts';
@@ -114,7 +113,7 @@ export class ShardMaintenance {
     const freed = !blocks.isFileCapturing && ks.freeDropped(STEPS_PER_SLICE);
     ks.arena.freeOrphans();
     // a load has sized the tables for keys that are still to come
-    const rehashed = ctx.raft?.regionOf(shard).mode !== MODE.loading && ks.rehash(STEPS_PER_SLICE);
+    const rehashed = ctx.placement?.isLoading(shard) !== true && ks.rehash(STEPS_PER_SLICE);
     const evicted = this.evictTracked(shard);
     latch.release();
     return expired || collected || freed || rehashed || evicted;

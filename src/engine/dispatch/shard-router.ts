@@ -41,7 +41,7 @@ export class ShardRouter {
     this.ctx = ctx;
     this.hasher = hasher;
     this.shards = ctx.spaces.length;
-    this.needsSlots = this.shards > 1 || ctx.slots !== null;
+    this.needsSlots = this.shards > 1 || ctx.spaces[0].slots !== null;
     this.shardOfSlot = ctx.shardOfSlot;
     this.needed = new Uint8Array(this.shards);
   }

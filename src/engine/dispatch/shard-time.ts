@@ -12,7 +12,6 @@
  *              single wrong reading, nor one that a batch took before the clock was set, can expire keys.
  */
 
-import { MODE } from '../../features/raft/raft-memory.ts';
 import type { Args } from '../../resp/args.ts';
 import { isHistoryKey } from '../../storage/keyspace/own-keys.ts';
 import { PROCESS, SHARD_F64, STATE } from '../../storage/shard/shared-memory.ts';
@@ -128,7 +127,7 @@ export class ShardTime {
   }
 
   private followsMaster(shard: number): boolean {
-    return this.isReplica || this.appliesRecords || this.parts.ctx.raft?.regionOf(shard).mode === MODE.following;
+    return this.isReplica || this.appliesRecords || this.parts.ctx.placement?.follows(shard) === true;
   }
 
   /** Has a replica or follower waited in vain for deletions? The first call begins the wait. */

@@ -10,20 +10,19 @@
  *              are released, and its reply is put in its place later (ReplyWithGaps).
  */
 
-import { UNKNOWN_OUTCOME, WIDE_WRITE } from '../../features/raft/data/data-replies.ts';
-import { READ_MODE } from '../../features/raft/raft-memory.ts';
 import { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import type { Command } from '../api/command.ts';
 import type { ServerContext, Session } from '../api/session.ts';
 import type { Transaction } from '../api/transaction.ts';
+import { DONE, type Verdict } from '../api/verdict.ts';
 import type { SplicedReply } from '../api/waiting.ts';
 import { COUNTER } from '../stats/server-counters.ts';
 import { AtomicBatch } from './atomic-batch.ts';
 import { countCall } from './call-statistics.ts';
 import { runNestedSessionCommand } from './command-failures.ts';
 import type { CommandTiming } from './command-timing.ts';
-import { DONE, type Executor } from './executor.ts';
+import type { Executor } from './executor.ts';
 import type { GateFacts } from './gate.ts';
 import type { ClientPasts } from './modes/client-pasts.ts';
 import { SessionModes } from './modes/session-modes.ts';
@@ -53,7 +52,7 @@ export interface TransactionGuard {
 /** A place in the reply of EXEC whose answer comes later. */
 interface Gap {
   readonly position: number;
-  readonly isOfMigrate: boolean;
+  readonly isDeferred: boolean;
   answer: Buffer | null;
 }
 
@@ -63,8 +62,8 @@ class ReplyWithGaps implements SplicedReply {
   private readonly gaps: Gap[];
   private readonly shards: readonly number[];
   private readonly changed: readonly number[];
-  private readonly deposals: number | undefined;
-  private expectsMigrate = false;
+  private readonly failures: number | undefined;
+  private expectsDeferred = false;
 
   /** `pieces`: the reply before, between and behind the gaps; `shards`: the shards that it shows; `changed`: as in Transactions. */
   constructor(
@@ -79,7 +78,7 @@ class ReplyWithGaps implements SplicedReply {
     this.gaps = gaps;
     this.shards = shards;
     this.changed = changed;
-    this.deposals = executor.batch.replies?.deposals;
+    this.failures = executor.batch.replies?.failures;
   }
 
   show(start: number): void {
@@ -90,23 +89,22 @@ class ReplyWithGaps implements SplicedReply {
     const { replies } = executor.batch;
     if (replies === null) return;
     for (const shard of this.shards) replies.noteUse(shard);
-    replies.readMode = READ_MODE.index;
-    replies.addPlace(start, WIDE_WRITE, 0);
+    replies.addLateExec(start);
   }
 
-  expectMigrate(): void {
-    this.expectsMigrate = true;
+  expectDeferred(): void {
+    this.expectsDeferred = true;
   }
 
   fill(answer: Buffer): Buffer | null {
     const { gaps } = this;
-    const gap = gaps.find((one) => one.answer === null && one.isOfMigrate === this.expectsMigrate)!;
+    const gap = gaps.find((one) => one.answer === null && one.isDeferred === this.expectsDeferred)!;
     gap.answer = Buffer.from(answer);
-    this.expectsMigrate = false;
+    this.expectsDeferred = false;
     if (gaps.some((one) => one.answer === null)) return null;
-    const isLost = this.shards.length > 0 && this.deposals !== this.executor.batch.replies?.deposals;
+    const isLost = this.shards.length > 0 && this.failures !== this.executor.batch.replies?.failures;
     return isLost
-      ? UNKNOWN_OUTCOME
+      ? this.executor.batch.replies!.unknownOutcome
       : Buffer.concat(this.pieces.flatMap((piece, i) => [piece, gaps[i]?.answer ?? NO_BYTES]));
   }
 }
@@ -143,7 +141,6 @@ export class Transactions {
     this.watches = parts.watches;
     this.executor = parts.executor;
     this.atomicBatch = new AtomicBatch(parts.executor);
-    if (parts.server.raft !== null) this.atomicBatch.messages = parts.server.pushes.transactionMessages;
     this.modes = new SessionModes({ ...parts, atomicBatch: this.atomicBatch });
     this.reply = parts.reply;
     this.timing = parts.timing;
@@ -170,7 +167,7 @@ export class Transactions {
     waits: boolean,
     priority: boolean,
     guard: TransactionGuard | null = null,
-  ): number {
+  ): Verdict {
     const { executor, atomicBatch, reply, watches } = this;
     const transaction = session.multi!;
     if (transaction.aborted) {
@@ -242,7 +239,7 @@ export class Transactions {
       const hasRun = rejection === undefined && this.runCommand(session, commands[i], args);
       if (session.parked && reply.pos === start) {
         const position = start + executor.large.insertedBytes;
-        this.gaps.push({ position, isOfMigrate: commands[i].fullName === 'migrate', answer: null });
+        this.gaps.push({ position, isDeferred: commands[i].fullName === 'migrate', answer: null });
       }
       if (hasRun && this.hasChanged(commands[i])) this.changed.push(i);
       isAccepted = guard === null || guard.accepts(commands[i], start);

@@ -6,23 +6,23 @@
  */
 
 import type { LatchPriority } from '../../../native-free-shm/latch-priority.ts';
-import { HELD, OPEN, REFUSED, RUNS, type SlotGate } from '../../features/cluster/redirects/slot-gate.ts';
-import { HERE, type RegionGate } from '../../features/raft/data/region-gate.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import type { PayloadBuild } from '../../storage/keyspace/payload-build.ts';
 import { PROCESS_BITS, STATE } from '../../storage/shard/shared-memory.ts';
 import type { Command } from '../api/command.ts';
 import type { PrivateBlocks } from '../api/large-values.ts';
+import type { Placement } from '../api/placement.ts';
 import type { ServerContext, Session } from '../api/session.ts';
 import { FLAG } from '../api/spec.ts';
+import { BUSY, CONFIRM, DONE, GATE, REDIRECT, RETRY, RUN, type Verdict } from '../api/verdict.ts';
 import type { ReadTracking } from '../pubsub/read-tracking.ts';
 import { COUNTER } from '../stats/server-counters.ts';
 import type { SlowLogClient } from '../stats/slow-log.ts';
 import type { CommandReplies } from './command-replies.ts';
 import type { CommandTiming } from './command-timing.ts';
 import type { Evictor } from './evictor.ts';
-import { BUSY, DONE, type Executor, GATE } from './executor.ts';
+import type { Executor } from './executor.ts';
 import type { ForwardedCommands } from './forwarded-commands.ts';
 import { type GateFacts, isPaused, refuseByFlags, refuseByState, whileSlotWaits } from './gate.ts';
 import { beginBuild, continueBuild, endBuild, hasLongPayload } from './long-payloads.ts';
@@ -40,11 +40,6 @@ import { execRefused, type Transactions } from './transactions.ts';
 const ATTEMPTS_BEFORE_PRIORITY = 8;
 /** The client of a forwarded command has disconnected. */
 const UNKNOWN_CLIENT: SlowLogClient = { addr: '', name: '' };
-
-/** Outcome of `run`: this node no longer serves the region of the command. */
-const ELSEWHERE = -1;
-/** Outcome of `runInSlot`: the slot gate has the error. */
-const REDIRECTED = -2;
 
 interface WaitingCommand {
   /** Null: another worker forwarded the command. */
@@ -84,8 +79,6 @@ export interface WaitingCommandsParts {
   timing: CommandTiming;
   latchPriority: LatchPriority;
   readyKeys: ReadyKeys;
-  regionGate: RegionGate | null;
-  slotGate: SlotGate | null;
   dispatchAgain: (session: Session, args: Args) => void;
   /** This thread's. */
   counters: Float64Array;
@@ -179,8 +172,8 @@ export class WaitingCommands {
 
   /** False: the command keeps waiting, and the doorbell will ring when it should be tried again. */
   private attempt(item: WaitingCommand): boolean {
-    const { executor, reply, replies, server, transport, evictor, facts, slotGate } = this.parts;
-    const { large } = executor.ctx;
+    const { executor, reply, replies, server, transport, evictor, facts } = this.parts;
+    const { large, placement } = executor.ctx;
     large.use(item.privates);
     if (item.session !== null && item.session.peer === null) {
       this.abandon(item);
@@ -193,16 +186,16 @@ export class WaitingCommands {
     reply.most = start + (item.session?.peer?.outputRoom ?? executor.memory.maxReplyBytes);
     evictor.makeRoomFor(item.command, item.args, item.db);
     const bits = facts.stateBits();
-    const outcome = slotGate === null ? this.run(item, bits, false) : this.runInSlot(item, bits, slotGate);
+    const outcome = placement === null ? this.run(item, bits, false) : this.runIfPlaced(item, bits, placement);
     reply.resp = resp;
     reply.most = most;
-    if (outcome === REDIRECTED) {
+    if (outcome === REDIRECT) {
       this.abandon(item);
-      replies.redirect(item.session!, item.command, slotGate!.error, start);
+      replies.redirect(item.session!, item.command, placement!.error, start);
       replies.complete(item.session!, start);
       return true;
     }
-    if (outcome === ELSEWHERE) {
+    if (outcome === RETRY) {
       this.abandon(item);
       item.session!.parked = false;
       this.parts.dispatchAgain(item.session!, item.args);
@@ -226,34 +219,27 @@ export class WaitingCommands {
     this.leavePriority(item);
   }
 
-  /** As `run`, behind the slot gate (rule "open slots are decided under the latch"). */
-  private runInSlot(item: WaitingCommand, bits: number, gate: SlotGate): number {
+  /** Runs the command if `placement` lets it (rule "open slots are decided under the latch"). */
+  private runIfPlaced(item: WaitingCommand, bits: number, placement: Placement): Verdict {
     const { executor } = this.parts;
     const { session, command, args } = item;
-    gate.follow(bits);
-    const verdict = gate.admit(session!, command, args);
-    if (verdict === REFUSED) return REDIRECTED;
-    if (verdict !== OPEN) return this.run(item, bits, verdict === HELD);
-    let byKeys: number = RUNS;
+    const verdict = placement.resume(session!, command, args, bits);
+    if (verdict === REDIRECT || verdict === RETRY) return verdict;
+    if (verdict !== CONFIRM) return this.run(item, bits, verdict === BUSY);
+    let confirmed: Verdict = RUN;
     executor.guard = () => {
-      // a script that starts again has used the gate for its commands
-      gate.keys.locate(session!, command, args);
-      // without that latch the request uses no key: it names only channels, or fails
-      if (executor.ctx.holds(gate.keys.shard)) byKeys = gate.admitKeys(session!, command, args, executor.enterShards());
-      return byKeys === RUNS;
+      confirmed = placement.confirm(session!, command, args);
+      return confirmed === RUN;
     };
     const outcome = this.run(item, bits, false);
     executor.guard = null;
-    if (byKeys === RUNS) return outcome;
-    return byKeys === HELD ? BUSY : REDIRECTED;
+    return confirmed === RUN ? outcome : confirmed;
   }
 
-  /** Passes the gate and runs the command; an outcome of `Executor.execute`. `isHeld`: its slot makes it wait. */
-  private run(item: WaitingCommand, bits: number, isHeld: boolean): number {
+  /** Passes the gate and runs the command; an outcome of `Executor.execute`. `isHeld`: its placement makes it wait. */
+  private run(item: WaitingCommand, bits: number, isHeld: boolean): Verdict {
     const { executor, reply, facts, server, timing, transactions, latchPriority } = this.parts;
     server.users.sync();
-    if ((bits & STATE.raft) !== 0 && this.parts.regionGate!.admit(item.session!, item.command, item.args) !== HERE)
-      return ELSEWHERE;
     const transaction = item.command.runsTransaction ? item.session!.multi : null;
     const flags =
       transaction === null
@@ -302,7 +288,7 @@ export class WaitingCommands {
     return user === null || user.isUnrestricted ? null : refuseRemotely(user, command, args);
   }
 
-  private runAlone(item: WaitingCommand, priority: boolean): number {
+  private runAlone(item: WaitingCommand, priority: boolean): Verdict {
     const { executor, scripts, reply } = this.parts;
     const { command, args, db } = item;
     executor.ctx.session = item.session;
@@ -313,12 +299,12 @@ export class WaitingCommands {
     if (shard >= 0 && hasLongPayload(command, args)) return this.runWithBuild(item, priority);
     if (shard >= SEVERAL_SHARDS) return executor.executeWaiting(command, args, reply, db, item.noTouch, priority);
     // a split may have come while the command waited
-    if (this.parts.regionGate !== null) return ELSEWHERE;
+    if (executor.ctx.hasRegions) return RETRY;
     reply.error(routeError(shard));
     return DONE;
   }
 
-  private runWithBuild(item: WaitingCommand, priority: boolean): number {
+  private runWithBuild(item: WaitingCommand, priority: boolean): Verdict {
     const { executor, reply } = this.parts;
     item.build ??= beginBuild(executor, item.command, item.args);
     executor.ctx.build = item.build;
@@ -350,7 +336,7 @@ export class WaitingCommands {
     const { sizeLogs, hotKeys } = server;
     const bytes = this.parts.reply.pos - start;
     if (session !== null && session.blocked !== null) return session.peer?.waits();
-    if (session?.isMovingKeys) return;
+    if (session?.isDeferred) return;
     if (hotKeys.isActive) hotKeys.end(command, args, bytes);
     if (session === null) return forwarded.sendReply(sender, request, start);
     sizeLogs.noteReply(command, args, bytes, session);

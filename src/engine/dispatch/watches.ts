@@ -82,7 +82,7 @@ export class Watches implements WatchedKeys {
 
   /** Ends the watches of a session. Needs no latches. */
   end(session: Session): void {
-    session.relayed?.endWatch();
+    for (const state of session.stateList) state.endWatch();
     const { watched } = session;
     if (watched.length === 0) return;
     this.forget(session);

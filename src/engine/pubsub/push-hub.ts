@@ -7,7 +7,6 @@
  */
 
 import { takeAll } from '../../../native-free-shm/deferred-cleanup.ts';
-import { busLog } from '../../features/cluster/bus-messages.ts';
 import { ReplyWriter } from '../../resp/reply-writer.ts';
 import { ChangePushes } from './change-pushes.ts';
 import { ALL_SHARDS, EVENT, EventLog, LogRecord, MONITOR_TOPIC, READ_LOST, READ_MORE, WANT } from './event-log.ts';
@@ -27,8 +26,10 @@ const ARRAY = 42;
 
 export class PushHub {
   readonly log: EventLog;
-  /** Messages for the other nodes. Null: cluster mode is off. */
-  readonly busLog: EventLog | null;
+  /** Published messages for other nodes, if a feature sends them. They then stay out of the stream of changes. */
+  remoteLog: EventLog | null = null;
+  /** True if the messages of a transaction leave only with its commit. */
+  defersMessages = false;
   readonly transactionMessages: TransactionMessages;
   /** The messages in `batch` must wait for the journals. */
   private isBatchHeld = false;
@@ -68,7 +69,6 @@ export class PushHub {
   }) {
     const { memory, worker, workers } = parts;
     this.log = new EventLog(memory.log, worker, parts.ringWorker);
-    this.busLog = memory.bus === undefined ? null : busLog(memory.bus);
     this.registry = new SubscriptionRegistry(memory.registry, worker, workers, parts.hashKey);
     this.tracking = new TrackingClients({
       memory: memory.tracking,

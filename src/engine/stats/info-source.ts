@@ -1,12 +1,12 @@
 /** The data for INFO. ServerContext (src/engine/api/session.ts) provides it. All of it is read without waiting for other threads. */
 
 import type { SettingsStore } from '../../config/settings-store.ts';
-import type { RaftWords } from '../../features/raft/raft-memory.ts';
 import type { LinkState } from '../../storage/backlog/link-state.ts';
 import type { ReplicaTable } from '../../storage/backlog/replica-table.ts';
 import type { ClientRecords } from './client-records.ts';
 import type { CommandStats } from './command-stats.ts';
 import type { ErrorStats } from './error-stats.ts';
+import type { InfoSection } from './info.ts';
 import type { LatencyHistograms } from './latency-histograms.ts';
 import type { ServerCounters } from './server-counters.ts';
 import type { ServerSamples } from './server-samples.ts';
@@ -42,6 +42,10 @@ export interface InfoJournal {
   fileBytes(): number;
 }
 
+/** What the commands of features see of their worker. Each feature adds an optional member by declaration merging, and sets it if it is on. */
+// biome-ignore lint/suspicious/noEmptyInterface: features add the members
+export interface FeatureContext {}
+
 export interface InfoSource {
   readonly settings: SettingsStore;
   readonly clients: ClientRecords;
@@ -52,10 +56,10 @@ export interface InfoSource {
   readonly samples: ServerSamples;
   readonly shardLoads: Pick<ShardLoads, 'busyMicros'>;
   readonly replication: InfoReplication;
-  /** Null: Raft is off. */
-  readonly raft: RaftWords | null;
-  /** The links of the cluster bus. Only in cluster mode. */
-  readonly bus?: { readonly linkCount: number; readonly unsentBytes: number } | null;
+  readonly infoSections: readonly InfoSection[];
+  readonly features: FeatureContext;
+  /** The links to other nodes. A feature that has some sets it. */
+  peerLinks?: { readonly linkCount: number; readonly unsentBytes: number };
   readonly spaces: readonly InfoSpace[];
   readonly journals: readonly InfoJournal[];
   /** See save-state.ts. */

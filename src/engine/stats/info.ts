@@ -8,8 +8,6 @@ import { sendsRedirects } from '../../config/cluster-mode.ts';
 import { listenersOf, mainPort } from '../../config/listeners.ts';
 import { supervisorOf } from '../../config/supervisor-of.ts';
 import { REDIS_VERSION, SKEIN_VERSION } from '../../config/version.ts';
-import { raftSection } from '../../features/raft/info-raft.ts';
-import { replication } from '../../features/replication/info-replication.ts';
 import { CLIENT_FLAG } from './client-records.ts';
 import { InfoFields } from './info-fields.ts';
 import type { InfoCommand, InfoSource, InfoSpace } from './info-source.ts';
@@ -21,7 +19,23 @@ const SECONDS_PER_DAY = 86_400;
 
 /** By shard: does the client's node count its keys (cluster-ports)? Null: the client has connected to no node's port. */
 type Counted = readonly boolean[] | null;
-type Section = (source: InfoSource, fields: InfoFields, commands: readonly InfoCommand[], counted: Counted) => void;
+export type InfoWriter = (
+  source: InfoSource,
+  fields: InfoFields,
+  commands: readonly InfoCommand[],
+  counted: Counted,
+) => void;
+
+export interface InfoSection {
+  /** The argument of INFO that asks for it, in lower case. */
+  readonly name: string;
+  readonly title: string;
+  readonly write: InfoWriter;
+  /** True if INFO without arguments shows it. */
+  readonly isDefault: boolean;
+  /** If this returns false, only the section's own name shows it. */
+  appliesTo?(source: InfoSource): boolean;
+}
 
 function sum<T>(items: readonly T[], of: (item: T) => number): number {
   let total = 0;
@@ -83,7 +97,7 @@ function server(source: InfoSource, fields: InfoFields, _commands: unknown, coun
 function clients(source: InfoSource, fields: InfoFields): void {
   const infos = source.clients.list();
   fields.add('connected_clients', infos.filter((info) => (info.flags & CLIENT_FLAG.replica) === 0).length);
-  fields.add('cluster_connections', source.bus?.linkCount ?? 0);
+  fields.add('cluster_connections', source.peerLinks?.linkCount ?? 0);
   fields.add('maxclients', source.settings.number('maxclients'));
   fields.add('client_recent_max_input_buffer', Math.max(0, ...infos.map((info) => info.queryBytes)));
   fields.add('client_recent_max_output_buffer', Math.max(0, ...infos.map((info) => info.outputBytes)));
@@ -165,7 +179,7 @@ function memory(source: InfoSource, fields: InfoFields): void {
   fields.add('mem_clients_slaves', replicas);
   fields.add('mem_replication_backlog', backlog);
   fields.add('mem_total_replication_buffers', backlog + replicas);
-  fields.add('mem_cluster_links', source.bus?.unsentBytes ?? 0);
+  fields.add('mem_cluster_links', source.peerLinks?.unsentBytes ?? 0);
   // used_memory is what maxmemory counts, so none of it is left out for eviction
   fields.zeros('mem_not_counted_for_evict', 'allocator_muzzy');
   fields.add('mem_allocator', 'skein-arena');
@@ -402,20 +416,19 @@ function shards(source: InfoSource, fields: InfoFields): void {
   });
 }
 
-const SECTIONS: readonly { name: string; title: string; write: Section; isDefault: boolean }[] = [
+/** The sections of a server without features. */
+export const CORE_SECTIONS: readonly InfoSection[] = [
   { name: 'server', title: 'Server', write: server, isDefault: true },
   { name: 'clients', title: 'Clients', write: clients, isDefault: true },
   { name: 'memory', title: 'Memory', write: memory, isDefault: true },
   { name: 'persistence', title: 'Persistence', write: persistence, isDefault: true },
   { name: 'stats', title: 'Stats', write: stats, isDefault: true },
-  { name: 'replication', title: 'Replication', write: replication, isDefault: true },
   { name: 'cpu', title: 'CPU', write: cpu, isDefault: true },
   { name: 'modules', title: 'Modules', write() {}, isDefault: true },
   { name: 'commandstats', title: 'Commandstats', write: commandstats, isDefault: false },
   { name: 'latencystats', title: 'Latencystats', write: latencystats, isDefault: false },
   { name: 'errorstats', title: 'Errorstats', write: errorstats, isDefault: true },
   { name: 'cluster', title: 'Cluster', write: cluster, isDefault: true },
-  { name: 'raft', title: 'Raft', write: raftSection, isDefault: false },
   { name: 'keyspace', title: 'Keyspace', write: keyspace, isDefault: true },
   { name: 'shards', title: 'Shards', write: shards, isDefault: false },
 ];
@@ -430,8 +443,8 @@ export function infoText(
   const all = names.includes('all') || names.includes('everything');
   const usual = names.length === 0 || names.includes('default');
   const parts: string[] = [];
-  for (const { name, title, write, isDefault } of SECTIONS) {
-    const isImplied = name === 'raft' ? source.raft !== null && (all || usual) : all || (usual && isDefault);
+  for (const { name, title, write, isDefault, appliesTo } of source.infoSections) {
+    const isImplied = (all || (usual && isDefault)) && appliesTo?.(source) !== false;
     if (!isImplied && !names.includes(name)) continue;
     const fields = new InfoFields();
     write(source, fields, commands, counted);

@@ -6,10 +6,29 @@
  */
 
 import { Doorbell } from '../../../native-free-shm/doorbell.ts';
-import { EVENT, EventLog, type LogRecord, READ_ALL, READ_LOST, WANT } from '../../engine/pubsub/event-log.ts';
-import type { BusLogMemory, PubsubMemory } from '../../engine/pubsub/pubsub-memory.ts';
+import {
+  createEventLog,
+  EVENT,
+  EventLog,
+  type EventLogMemory,
+  type LogRecord,
+  READ_ALL,
+  READ_LOST,
+  WANT,
+} from '../../engine/pubsub/event-log.ts';
+import { EVENT_LOG_BYTES, type PubsubMemory } from '../../engine/pubsub/pubsub-memory.ts';
 import { SubscriptionRegistry } from '../../engine/pubsub/subscription-registry.ts';
 import type { Publication } from './bus/packet.ts';
+
+/** Messages for other nodes. */
+export interface BusLogMemory {
+  log: EventLogMemory;
+  doorbell: SharedArrayBuffer;
+}
+
+export function createBusLog(): BusLogMemory {
+  return { log: createEventLog(1, EVENT_LOG_BYTES), doorbell: new SharedArrayBuffer(4) };
+}
 
 /** The log of messages for other nodes. Its `ringListeners` wakes the thread of the bus. */
 export function busLog({ log, doorbell }: BusLogMemory): EventLog {
@@ -26,11 +45,12 @@ export class BusMessages {
 
   constructor(
     memory: PubsubMemory,
+    outgoing: BusLogMemory,
     { mostWorkers, hashKey }: { mostWorkers: number; hashKey: [number, number] },
     ringWorker: (worker: number) => void,
   ) {
-    this.outgoing = busLog(memory.bus!);
-    this.doorbell = new Doorbell(new Int32Array(memory.bus!.doorbell), 0);
+    this.outgoing = busLog(outgoing);
+    this.doorbell = new Doorbell(new Int32Array(outgoing.doorbell), 0);
     // this thread only publishes there, which needs no worker number of its own
     this.local = new EventLog(memory.log, 0, ringWorker);
     this.registry = new SubscriptionRegistry(memory.registry, 0, mostWorkers, hashKey);

@@ -1,6 +1,7 @@
 /** `cluster-ports` on the acceptor: fills the topology table from the owners of the shards and the ports that tcp-listeners.ts has opened. */
 import type { SettingsStore } from '../../config/settings-store.ts';
 import { randomHex } from '../../env/random.ts';
+import { type NodePorts, portOfNode } from '../../server/net/tcp-listeners.ts';
 import type { ShardAccess } from '../../storage/shard/shard-access.ts';
 import type { ShardOwners } from '../../storage/shard/shard-owners.ts';
 import { openTopology, type TopologyTable } from '../../storage/shard/topology.ts';
@@ -9,12 +10,7 @@ import { WorkerNodes } from './commands/worker-nodes.ts';
 /** cluster-announce-ip takes any text, and the table has a fixed size. */
 const LONGEST_ADDRESS = 255;
 
-/** The ports of the nodes follow the main port. */
-export function portOfNode(mainPort: number, node: number): number {
-  return mainPort + 1 + node;
-}
-
-export class ClusterPorts {
+export class ClusterPorts implements NodePorts {
   private readonly settings: SettingsStore;
   private readonly owners: ShardOwners;
   private readonly table: TopologyTable;

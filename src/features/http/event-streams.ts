@@ -5,7 +5,7 @@
  *   data: message,news,hello
  */
 import { ReplyWriter } from '../../resp/reply-writer.ts';
-import type { ReplyTaker } from './command-connection.ts';
+import type { ReplyTaker } from '../../server/net/local-socket.ts';
 import type { HttpExchange } from './http-exchange.ts';
 import { CommandError, type ReplyValue, readReplies, replyEnd } from './reply-values.ts';
 

@@ -8,9 +8,9 @@ export function answerLiveness(exchange: HttpExchange): void {
 
 /** The server has loaded its data, so commands do not get LOADING. As a replica it has not stopped at an error, and as a Raft member it needs no repair. */
 export function answerReadiness(exchange: HttpExchange): void {
-  const { loading, replication, raft } = exchange.client.server;
+  const { loading, replication, features } = exchange.client.server;
   // The path needs no login, so it does not quote the error, which can name a key.
   if (replication.isStopped) exchange.send(503, 'text/plain', 'replication has stopped\n');
-  else if (raft?.isRepairing) exchange.send(503, 'text/plain', 'repairing\n');
+  else if (features.raft?.isRepairing) exchange.send(503, 'text/plain', 'repairing\n');
   else exchange.send(loading ? 503 : 200, 'text/plain', loading ? 'loading\n' : 'ok\n');
 }

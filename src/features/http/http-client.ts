@@ -11,9 +11,9 @@ import { HeapAccount, type HeapBudget } from '../../../native-free-shm/heap-budg
 import type { User } from '../../engine/acl/user.ts';
 import { authenticate, WRONG_PASSWORD } from '../../engine/api/authentication.ts';
 import { REPLY_MODE } from '../../engine/api/reply-mode.ts';
-import { ASKING, type ServerContext, type Session } from '../../engine/api/session.ts';
-import { READ_MODE } from '../raft/raft-memory.ts';
-import type { CommandConnection, HttpWorker, ReplyTaker } from './command-connection.ts';
+import type { ServerContext, Session } from '../../engine/api/session.ts';
+import type { CommandConnection, ReplyTaker } from '../../server/net/local-socket.ts';
+import type { HttpWorker } from './command-connection.ts';
 import { CommandFrames, type CommandWords } from './command-frames.ts';
 import type { Credentials } from './credentials.ts';
 import type { HttpExchange } from './http-exchange.ts';
@@ -234,9 +234,7 @@ function isClean(session: Session, user: User | null): boolean {
     session.tracking === null &&
     session.name === '' &&
     session.replyMode === REPLY_MODE.on &&
-    session.readMode === READ_MODE.standard &&
-    session.asking !== ASKING.next &&
-    !session.readsReplica &&
+    session.stateList.every((state) => state.isClean) &&
     !session.hasMode &&
     !session.isSubscriber &&
     !session.isMonitor &&

@@ -5,8 +5,8 @@ import { dataAgeMs, isReachable, membersOf, openRegions } from '../raft/group-vi
 import { MODE, type RegionWords, STATUS } from '../raft/raft-memory.ts';
 import type { MetricText } from './metric-text.ts';
 
-export function addRaftMetrics(metrics: MetricText, { raft, counters, steadyMs }: ServerContext): void {
-  if (raft === null) return;
+export function addRaftMetrics(metrics: MetricText, { features: { raft }, counters, steadyMs }: ServerContext): void {
+  if (raft === undefined) return;
   const regions = openRegions(raft);
   const gauge = (name: string, help: string, value: (region: RegionWords) => number): void =>
     metrics.each(`skein_raft_${name}`, 'gauge', help, regions, ({ number }) => ({ region: number }), value);

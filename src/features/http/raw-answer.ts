@@ -1,5 +1,6 @@
 /** Sends the replies of commands as they are: Upstash's response format `resp2`. */
-import type { ReplyTaker } from './command-connection.ts';
+
+import type { ReplyTaker } from '../../server/net/local-socket.ts';
 import type { HttpExchange } from './http-exchange.ts';
 import { replyEnd } from './reply-values.ts';
 

@@ -1,5 +1,6 @@
 /** Sends the replies of commands as JSON. A long answer is sent in parts, as fast as the client takes them. */
-import type { ReplyTaker } from './command-connection.ts';
+
+import type { ReplyTaker } from '../../server/net/local-socket.ts';
 import type { HttpExchange } from './http-exchange.ts';
 import type { JsonReplies } from './json-replies.ts';
 

@@ -1,5 +1,6 @@
 /** Takes the replies of a transaction: OK for MULTI, QUEUED for each command, and the reply of EXEC, which alone is the answer. */
-import type { ReplyTaker } from './command-connection.ts';
+
+import type { ReplyTaker } from '../../server/net/local-socket.ts';
 import type { HttpExchange } from './http-exchange.ts';
 import { replyEnd } from './reply-values.ts';
 

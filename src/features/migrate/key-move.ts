@@ -1,6 +1,4 @@
 /** MIGRATE, between its handler and src/features/migrate. */
-import type { Command } from '../../engine/api/command.ts';
-import type { CommandContext } from '../../engine/api/command-context.ts';
 
 export interface KeyMoveOrder {
   host: string;
@@ -16,7 +14,10 @@ export interface KeyMoveOrder {
   keys: Buffer[];
 }
 
-export interface KeyMover {
-  /** Locks the keys and parks the client of `ctx`, which gets its reply later. False: there is no memory for the locks. */
-  begin(ctx: CommandContext, command: Command, order: KeyMoveOrder): boolean;
+/** What MIGRATE must know in a cluster, which provides it. */
+export interface SlotRules {
+  /** Returns true if this node owns the slot, and sends clients to the target for keys that it lacks. */
+  isMigrating(slot: number): boolean;
+  /** Is called under the latch. Returns true if a deletion in the slot will reach whoever owns it next. */
+  mayDelete(slot: number): boolean;
 }

@@ -4,7 +4,7 @@ import type { CommandContext } from '../../engine/api/command-context.ts';
 import type { Session } from '../../engine/api/session.ts';
 import type { WorkerThread } from '../../server/worker/worker-thread.ts';
 import { INTEREST } from '../../storage/shard/shared-memory.ts';
-import type { KeyMoveOrder, KeyMover } from './key-move.ts';
+import type { KeyMoveOrder, SlotRules } from './key-move.ts';
 import { KeyTransfer } from './key-transfer.ts';
 import { LinkCache } from './link-cache.ts';
 
@@ -21,7 +21,9 @@ interface Move {
 
 const LOCKS_PER_STEP = 1024;
 
-export class KeyMoves implements KeyMover {
+export class KeyMoves {
+  /** It is null outside a cluster. */
+  slotRules: SlotRules | null = null;
   private readonly worker: WorkerThread;
   private readonly links: LinkCache;
   /** The last move of each client that has one. Those of one EXEC run in their order. */
@@ -42,6 +44,7 @@ export class KeyMoves implements KeyMover {
     for (const transfer of this.transfers) transfer.hasNewMaster = true;
   }
 
+  /** Locks the keys and parks the client of `ctx`, which gets its reply later. Returns false if there is no memory for the locks. */
   begin(ctx: CommandContext, command: Command, order: KeyMoveOrder): boolean {
     const { worker, last } = this;
     const locks = this.lock(ctx, order.keys);
@@ -51,7 +54,7 @@ export class KeyMoves implements KeyMover {
     const session = ctx.session!;
     const isInExec = session.isExecuting;
     session.park();
-    session.isMovingKeys = !isInExec;
+    session.isDeferred = !isInExec;
     const transfer = new KeyTransfer(worker, this.links, order, ctx.db);
     this.transfers.add(transfer);
     const work: Promise<void> = (last.get(session) ?? Promise.resolve()).then(async () => {
@@ -97,7 +100,7 @@ export class KeyMoves implements KeyMover {
     const { executor, reply, dispatcher } = this.worker;
     if (move.isAnswered) return;
     move.isAnswered = true;
-    session.isMovingKeys = false;
+    session.isDeferred = false;
     if (session.peer === null) return;
     this.worker.readClock();
     // rule "durable before visible"
@@ -107,7 +110,7 @@ export class KeyMoves implements KeyMover {
     if (error === null) reply.ok();
     else reply.error(error);
     if (!move.isInExec) dispatcher.replies.finish(session, command, start);
-    session.spliced?.expectMigrate();
+    session.spliced?.expectDeferred();
     dispatcher.replies.complete(session, start);
     dispatcher.publish();
   }

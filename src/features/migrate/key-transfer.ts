@@ -8,7 +8,7 @@ import { historyKey, isHistoryKey, isSessionKey } from '../../storage/keyspace/o
 import { slotOf } from '../../storage/keyspace/slot.ts';
 import { STATE, WAIT_BITS } from '../../storage/shard/shared-memory.ts';
 import { dumpKey, findKey } from './key-dump.ts';
-import type { KeyMoveOrder } from './key-move.ts';
+import type { KeyMoveOrder, SlotRules } from './key-move.ts';
 import type { LinkCache } from './link-cache.ts';
 import { removeStrayCopies, STRAY_PATIENCE_MS } from './stray-copies.ts';
 import { TargetError, type TargetLink, type Words } from './target-link.ts';
@@ -44,8 +44,12 @@ export class KeyTransfer {
     this.links = links;
     this.order = order;
     this.db = db;
-    this.isCluster = worker.access.slotTable !== null;
+    this.isCluster = this.slotRules !== null;
     this.wasReplica = this.isReplica;
+  }
+
+  private get slotRules(): SlotRules | null {
+    return this.worker.server.features.migrate!.slotRules;
   }
 
   private get isReplica(): boolean {
@@ -60,8 +64,7 @@ export class KeyTransfer {
   /** This node owns the slot of the keys, and sends clients to the target for keys that it lacks. */
   private readonly isMigrating = (): boolean => {
     const [key] = this.order.keys;
-    const own = slotOf(key, 0, key.length);
-    return this.worker.access.slotTable?.layout()?.migrating.some(([slot]) => slot === own) === true;
+    return this.slotRules?.isMigrating(slotOf(key, 0, key.length)) === true;
   };
 
   /** Returns the error for the client, or null. Calls `failEarly` if the client should not wait for the end. */
@@ -151,11 +154,7 @@ export class KeyTransfer {
   /** Under the latch. Once CLUSTER MIGRATESLOTS holds a slot, a deletion here may not reach the next owner. */
   private refuseDeletion(key: Buffer): string | null {
     if (this.isDemoted) return DEMOTED;
-    const { slots } = this.worker.server;
-    if (slots === null) return null;
-    slots.sync();
-    const slot = slotOf(key, 0, key.length);
-    return slots.held.get(slot) !== true && (slots.isMine(slot) || slots.isImporting(slot)) ? null : SLOT_LEFT;
+    return this.slotRules?.mayDelete(slotOf(key, 0, key.length)) === false ? SLOT_LEFT : null;
   }
 
   private async delete(taken: Buffer[]): Promise<void> {

@@ -54,8 +54,9 @@ function readOrder(args: Args): Omit<KeyMoveOrder, 'keys'> | string {
 /** These must have their reply before they release their latches. */
 function refusalOf(ctx: CommandContext): string | null {
   if (ctx.inScript) return 'ERR MIGRATE is not allowed from scripts';
-  if (ctx.raft !== null) return 'ERR MIGRATE is not allowed with Raft. Use DUMP and RESTORE';
-  if (ctx.isRecord || !ctx.session?.server.keyMover) return 'ERR Only clients can send MIGRATE';
+  if (!ctx.isRecord && ctx.session?.server.settings.flag('raft'))
+    return 'ERR MIGRATE is not allowed with Raft. Use DUMP and RESTORE';
+  if (ctx.isRecord || !ctx.session?.server.features.migrate) return 'ERR Only clients can send MIGRATE';
   return ctx.session.hasMode ? 'ERR MIGRATE is not allowed with CLIENT ONCE or CLIENT SNAPSHOT' : null;
 }
 
@@ -73,8 +74,8 @@ export function migrate(ctx: CommandContext, args: Args, reply: ReplyWriter): vo
   const hasHistories = ctx.ks.slots !== null && ctx.versions!.rules !== null;
   const all = new Set(hasHistories ? names.flatMap((name) => withHistory(ctx, name)) : names);
   const keys = Array.from(all, (name) => Buffer.from(name, 'latin1'));
-  const { keyMover, commands } = ctx.session!.server;
-  if (!keyMover!.begin(ctx, commands.lookupOwn(args)!, { ...order, keys })) reply.error(ERR.OOM);
+  const { features, commands } = ctx.session!.server;
+  if (!features.migrate!.begin(ctx, commands.lookupOwn(args)!, { ...order, keys })) reply.error(ERR.OOM);
 }
 
 /** In a cluster a key and its history move together, the key first. Apart, each node would have half a history. */

@@ -47,9 +47,9 @@ function regionFields(raft: RaftWords, region: RegionWords, steadyMs: number): [
 }
 
 /** The single fields are those of region 0. */
-export function raftSection({ raft, steadyMs, counters }: InfoSource, fields: InfoFields): void {
-  fields.add('raft_enabled', raft === null ? 0 : 1);
-  if (raft === null) return;
+export function raftSection({ features: { raft }, steadyMs, counters }: InfoSource, fields: InfoFields): void {
+  fields.add('raft_enabled', raft === undefined ? 0 : 1);
+  if (raft === undefined) return;
   const regions = openRegions(raft);
   fields.add('raft_group_id', raft.node.read()?.groupId ?? '');
   fields.add('raft_node_id', ownId(raft));

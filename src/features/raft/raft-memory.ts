@@ -11,7 +11,9 @@
  */
 import { sparseBytes } from '../../../native-free-shm/shared-bytes.ts';
 import { SharedJson } from '../../../native-free-shm/shared-json.ts';
-import type { Members, NodeId, Role, ShardRange } from './core/raft-types.ts';
+import type { ShardRange } from '../../storage/shard/shard-range.ts';
+import { PROCESS, type SharedMemory, STATE } from '../../storage/shard/shared-memory.ts';
+import type { Members, NodeId, Role } from './core/raft-types.ts';
 import type { ApplyFailure, DiskState, RegionStatus } from './region-ports.ts';
 
 /** What commands may do with the shards of a region. */
@@ -94,6 +96,12 @@ export function createRaftMemory(shards: number): RaftMemory {
   const memory = { node, layout, words: new SharedArrayBuffer(shards * REGION_BYTES), descriptions };
   for (const region of new RaftWords(memory).regions) region.forgetData();
   return memory;
+}
+
+/** Creates the memory for the shards of `shared`, and makes all commands pass the region gate, because this node leads nothing yet. */
+export function closedRaftMemory(shared: SharedMemory): RaftMemory {
+  new Int32Array(shared.process)[PROCESS.state] |= STATE.raft;
+  return createRaftMemory(shared.shards.length);
 }
 
 export class RegionWords {

@@ -1,5 +1,7 @@
 /** Which shards a region has. Region 0 begins with all; 1 takes its upper half; 2 and 3 take the upper halves of 0 and 1; and so on. */
-import type { Round, ShardRange } from './core/raft-types.ts';
+
+import type { ShardRange } from '../../storage/shard/shard-range.ts';
+import type { Round } from './core/raft-types.ts';
 
 /** The region from which `region`, which is not 0, splits off. */
 export function parentOfRegion(region: number): number {

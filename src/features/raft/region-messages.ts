@@ -1,6 +1,6 @@
 /** What the Raft thread asks of the acceptor and of worker 0, and what the acceptor asks of the workers for it. */
 import type { MessagePort } from 'node:worker_threads';
-import type { ShardRange } from './core/raft-types.ts';
+import type { ShardRange } from '../../storage/shard/shard-range.ts';
 
 /** The Raft thread's ends. */
 export interface DataPorts {

@@ -1,11 +1,12 @@
 /** What the driver of a region needs from its surroundings. A callback may run before the call that got it returns. */
+
+import type { ShardRange } from '../../storage/shard/shard-range.ts';
 import type {
   Members,
   Message,
   NodeId,
   Role,
   Round,
-  ShardRange,
   SnapshotHead,
   SnapshotOffer,
   Timing,

@@ -1,4 +1,6 @@
 /** The driver of one region: it joins the core to store, peers and data. Events only change the core; a turn then does all that follows. */
+
+import type { ShardRange } from '../../storage/shard/shard-range.ts';
 import type { FollowerProgress } from './core/follower-progress.ts';
 import type { Leadership } from './core/leadership.ts';
 import { isVoter, memberOf } from './core/members.ts';
@@ -9,7 +11,6 @@ import {
   NOBODY,
   type NodeAddress,
   type NodeId,
-  type ShardRange,
   type SnapshotOffer,
 } from './core/raft-types.ts';
 import { DataDriver } from './driver/data-driver.ts';

@@ -1,6 +1,6 @@
-/** With Raft, a node passes commands on to the leader over a link (src/features/raft/proxy). These are the parts that a session knows. */
+/** With Raft, a node passes commands on to the leader over a link (src/features/raft/proxy). These are the parts that RaftClient knows. */
 
-/** Session.linkState. `open`: the session stands for a client of another member. `refused`: it runs no command any more. */
+/** RaftClient.linkState. `open`: the session stands for a client of another member. `refused`: it runs no command any more. */
 export const LINK_STATE = { none: 0, open: 1, refused: 2 } as const;
 
 /** The client's side. */
@@ -18,4 +18,9 @@ export interface Relayed {
   onOutputSent(): void;
   /** Closes its links. */
   end(): void;
+}
+
+/** The last words on a link whose reply has exceeded the output limit. Sending the command again would have the same result. */
+export function outputLimitError(nonce: string): string {
+  return `OUTPUTLIMIT ${nonce}`;
 }

@@ -12,7 +12,7 @@
 import { ChainReader } from '../../../native-free-shm/block-chain.ts';
 import { JournalControl } from '../../storage/journal/journal-control.ts';
 import { GLOBAL, type JournalMemory, JournalWords } from '../../storage/journal/journal-memory.ts';
-import type { ShardRange } from './core/raft-types.ts';
+import type { ShardRange } from '../../storage/shard/shard-range.ts';
 import { PART_HEAD_BYTES, ROUND_HEAD_BYTES, writePartHead, writeRoundHead } from './data-round.ts';
 import { inSlices } from './long-work.ts';
 

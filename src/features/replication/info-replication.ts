@@ -2,14 +2,12 @@
 
 import type { InfoFields } from '../../engine/stats/info-fields.ts';
 import type { InfoSource } from '../../engine/stats/info-source.ts';
-import { memberReplication } from '../raft/info-raft.ts';
 import { replicaFields } from './info-replica.ts';
 
 /** By FAILOVER. */
 const FAILOVER_NAMES = ['no-failover', 'waiting-for-sync', 'failover-in-progress'];
 
 export function replication(source: InfoSource, fields: InfoFields): void {
-  if (source.raft !== null) return memberReplication(source.raft, fields);
   const { replication: stream, settings } = source;
   const { head, first, secondOffset } = stream.figures();
   const replicas = stream.replicas.all();

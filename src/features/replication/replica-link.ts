@@ -5,9 +5,10 @@ import { longArgument } from '../../engine/api/integer-arguments.ts';
 import type { Session } from '../../engine/api/session.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
-import { defaultReplicaOptions, type ReplicaOptions, type SyncWish } from '../../storage/backlog/replica-options.ts';
+import type { ReplicaOptions, SyncWish } from '../../storage/backlog/replica-options.ts';
 import { MOST_ADDRESS_BYTES } from '../../storage/backlog/replica-table.ts';
 import { FAILOVER, LINK } from '../../storage/backlog/replication-memory.ts';
+import { replicaClient } from './replica-client.ts';
 
 const TOO_MANY = 'ERR there are too many replicas';
 const MOST_PORT = 65535;
@@ -33,7 +34,7 @@ export function psync(session: Session, args: Args, reply: ReplyWriter): void {
 /** The master hands its role over to this replica, and becomes its replica. Returns an error or null. */
 function becomeMaster({ server }: Session, id: string): string | null {
   const { replication, settings, control } = server;
-  if (server.bus) return 'ERR PSYNC FAILOVER not allowed in cluster mode.';
+  if (server.placement?.splitsBySlot) return 'ERR PSYNC FAILOVER not allowed in cluster mode.';
   if (!replication.follows) return "ERR PSYNC FAILOVER can't be sent to a master.";
   if (replication.isStopped) return `ERR PSYNC FAILOVER refused: ${replication.applyError.text}`;
   if (id !== replication.id) return 'ERR PSYNC FAILOVER replid must match my replid.';
@@ -49,22 +50,17 @@ export function sync(session: Session, _args: Args, reply: ReplyWriter): void {
 /** The answer is no reply: the feed sends it. */
 function synchronize(session: Session, wish: SyncWish | null, reply: ReplyWriter): void {
   // a replica that is served already
-  if (session.feed !== null) return;
+  if (session.isReplica) return;
   if (session.peer === null) return reply.error(FROM_MASTER);
   // the stream would show changes before they are committed
-  if (session.server.raft !== null) return reply.error(WITH_RAFT);
-  const { replication, control } = session.server;
-  const options = optionsOf(session);
+  if (session.server.settings.flag('raft')) return reply.error(WITH_RAFT);
+  const { replication, features } = session.server;
+  const options = replicaClient(session).options;
   if (replication.failover !== FAILOVER.none) return reply.error(FAILING_OVER);
   if (replication.follows && replication.link.state !== LINK.connected) return reply.error(NO_LINK);
   if (replication.isStopped) return reply.error(STOPPED);
   if (options.content !== 'all' && !options.isRdbOnly) return reply.error(FILTERED);
-  if (!control.feed(session, options, wish)) reply.error(TOO_MANY);
-}
-
-function optionsOf(session: Session): ReplicaOptions {
-  session.replicaOptions ??= defaultReplicaOptions();
-  return session.replicaOptions;
+  if (!features.replication!.feeds.begin(session, options, wish)) reply.error(TOO_MANY);
 }
 
 export function replconf(session: Session, args: Args, reply: ReplyWriter): void {
@@ -73,7 +69,7 @@ export function replconf(session: Session, args: Args, reply: ReplyWriter): void
     if (args.equalsIgnoreCase(i, 'ack')) return acknowledge(session, args, i);
     // the master sends it to replicas
     if (args.equalsIgnoreCase(i, 'getack')) return;
-    const error = setOption(optionsOf(session), args.text(i), args.text(i + 1));
+    const error = setOption(replicaClient(session).options, args.text(i), args.text(i + 1));
     if (error !== null) return reply.error(error);
   }
   reply.ok();
@@ -116,7 +112,8 @@ function setOption(options: ReplicaOptions, name: string, value: string): string
 }
 
 /** REPLCONF ACK offset [FACK offset] [STOPPED 1]. It has no reply. */
-function acknowledge({ feed }: Session, args: Args, at: number): void {
+function acknowledge(session: Session, args: Args, at: number): void {
+  const feed = session.states.replication?.feed;
   const offset = Number(args.text(at + 1));
   const synced = args.count > at + 3 && args.equalsIgnoreCase(at + 2, 'fack') ? Number(args.text(at + 3)) : -1;
   const hasStopped = args.equalsIgnoreCase(args.count - 2, 'stopped');

@@ -3,6 +3,7 @@
 import type { CommandDocArgument, CommandSpec, FlagName } from '../../engine/api/spec.ts';
 import {
   block,
+  commandFamily,
   deprecated,
   integer,
   oneOf,
@@ -14,8 +15,10 @@ import {
 } from '../../engine/api/spec-parts.ts';
 import { psync, replconf, sync } from './replica-link.ts';
 import { failover, replicaof, role } from './replication.ts';
+import { wait, waitaof } from './wait.ts';
 
 const command = sessionCommandFamily('server');
+const waiter = commandFamily('generic', 'connection');
 
 const ADMIN: FlagName[] = ['admin', 'noscript'];
 const BECOMES: FlagName[] = [...ADMIN, 'stale', 'no_async_loading'];
@@ -50,5 +53,19 @@ export const REPLICATION_COMMANDS: CommandSpec[] = [
   command('sync', '1.0.0', 1, LINK, 'Starts replication; sent by old replicas.', sync),
   command('replconf', '3.0.0', -1, REPORTS, 'Tells a master about its replica; for replicas.', replconf, {
     docFlags: ['syscmd'],
+  }),
+  waiter('wait', '3.0.0', 3, ['blocking'], [], {
+    summary: 'Waits until replicas have what this connection has written.',
+    complexity: 'O(1)',
+    arguments: [integer('numreplicas'), integer('timeout')],
+    tips: ['request_policy:all_shards', 'response_policy:agg_min'],
+    session: wait,
+  }),
+  waiter('waitaof', '7.2.0', 4, ['blocking'], [], {
+    summary: 'Waits until what this connection has written is on stable storage, here and at replicas.',
+    complexity: 'O(1)',
+    arguments: [integer('numlocal'), integer('numreplicas'), integer('timeout')],
+    tips: ['request_policy:all_shards', 'response_policy:agg_min'],
+    session: waitaof,
   }),
 ];

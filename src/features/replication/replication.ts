@@ -6,7 +6,6 @@ import type { Session } from '../../engine/api/session.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { FAILOVER, LINK } from '../../storage/backlog/replication-memory.ts';
-import { memberRole } from '../raft/commands/group-admin.ts';
 
 const MOST_PORT = 65535;
 /** By LINK. */
@@ -15,9 +14,6 @@ const LINK_STATES = ['connect', 'connecting', 'sync', 'connected', 'connect', 'h
 /** Stores the setting at once, because CONFIG REWRITE may follow in the same transaction. The role changes soon after. */
 export function replicaof(session: Session, args: Args, reply: ReplyWriter): void {
   const { settings, control } = session.server;
-  if (session.server.slots !== null) return reply.error('ERR REPLICAOF not allowed in cluster mode.');
-  // The master's data would reach this member only, and the next leader would not have it.
-  if (session.server.raft !== null) return reply.error('ERR REPLICAOF not allowed in a Raft group.');
   if (session.server.replication.failover !== FAILOVER.none)
     return reply.error('ERR REPLICAOF not allowed while failing over.');
   const isMaster = args.equalsIgnoreCase(1, 'no') && args.equalsIgnoreCase(2, 'one');
@@ -68,10 +64,6 @@ function fail(reply: ReplyWriter, error: string): null {
 export function failover(session: Session, args: Args, reply: ReplyWriter): void {
   const { server } = session;
   const { replication, control } = server;
-  if (server.slots !== null)
-    return reply.error('ERR FAILOVER not allowed in cluster mode. Use CLUSTER FAILOVER command instead.');
-  if (server.raft !== null)
-    return reply.error('ERR FAILOVER not allowed in a Raft group. Use CLUSTER FAILOVER command instead.');
   const isUnderWay = replication.failover !== FAILOVER.none;
   if (args.count === 2 && args.equalsIgnoreCase(1, 'abort')) {
     if (!isUnderWay) return reply.error('ERR No failover in progress.');
@@ -94,7 +86,6 @@ export function failover(session: Session, args: Args, reply: ReplyWriter): void
 }
 
 export function role({ server }: Session, _args: Args, reply: ReplyWriter): void {
-  if (server.raft !== null) return memberRole(server.raft, reply);
   const { replication, settings } = server;
   if (settings.text('replicaof') !== '') {
     const [host, port] = settings.text('replicaof').split(' ');

@@ -1,5 +1,8 @@
-/** Messages between acceptor and workers during the full synchronization of a replica (src/features/replication/replica/README.md). */
+/** Messages between acceptor and workers for replication (src/features/replication/replica/README.md). */
 import type { PipeMemory } from '../../../native-free-shm/broadcast-pipe.ts';
+import type { LoadShare } from '../../server/threads/thread-messages.ts';
+import type { ReplicaOptions } from '../../storage/backlog/replica-options.ts';
+import type { ReplicaPlace } from '../../storage/backlog/replica-table.ts';
 import type { StreamPlace } from '../../storage/backlog/stream-place.ts';
 import type { SumShare } from '../../storage/files/rdb-input.ts';
 import type { RdbLoaded } from '../../storage/files/rdb-load.ts';
@@ -28,12 +31,6 @@ export interface SyncFailure {
   cause: 'cut' | 'large' | 'unsupported' | 'other';
 }
 
-/** Worker `part` is one of `of` that load (data-set/load-shares.ts). */
-export interface LoadShare {
-  part: number;
-  of: number;
-}
-
 export interface SyncLoadRequest {
   source: SyncSource;
   share: LoadShare;
@@ -57,8 +54,48 @@ export type SyncToWorker =
   | ({ kind: 'load-sync' } & SyncLoadRequest)
   /** For worker 0: the hidden databases replace the visible ones. Answer: `data-swapped`. */
   | ({ kind: 'swap-data' } & DataSwap)
-  | { kind: 'sync-ended'; failure: SyncFailure | null };
+  | { kind: 'sync-ended'; failure: SyncFailure | null }
+  /** The role may have changed: worker 0 follows the setting replicaof. */
+  | { kind: 'follow'; hasNewMaster: boolean }
+  /** The next step in the full synchronization of the replica whose connection has the id `client`. */
+  | { kind: 'sync-step'; client: number; step: SyncStep };
 
 export type SyncFromWorker =
   /** Answer: `sync-ended`. */
-  ({ kind: 'begin-sync' } & SyncOrder) | { kind: 'sync-loaded'; outcome: SyncLoaded } | { kind: 'data-swapped' };
+  | ({ kind: 'begin-sync' } & SyncOrder)
+  | { kind: 'sync-loaded'; outcome: SyncLoaded }
+  | { kind: 'data-swapped' }
+  | { kind: 'full-sync'; replica: WaitingReplica }
+  /** A replica is online, or has gone. */
+  | { kind: 'replicas-changed' }
+  /** During a failover: the new master has accepted this server as its replica, or `problem` says why not. */
+  | { kind: 'handed-over'; problem: string };
+
+export type ReplicationRequest =
+  /** FAILOVER; null: FAILOVER ABORT. */
+  | { kind: 'failover'; order: FailoverOrder | null }
+  /** The settings replicaof or replica-read-only have changed. */
+  | { kind: 'replicate' };
+
+/** A replica that needs a snapshot. */
+export interface WaitingReplica extends ReplicaPlace {
+  readonly worker: number;
+  readonly options: ReplicaOptions;
+}
+
+/** `cut`, then `file` or `pipe`. `failed` can come at any time. */
+export type SyncStep =
+  | { kind: 'cut'; id: string; offset: number; historyName: string }
+  /** The worker closes the file. */
+  | { kind: 'file'; fd: number; bytes: number }
+  | { kind: 'pipe'; pipe: PipeMemory; reader: number }
+  | { kind: 'failed'; problem: string };
+
+export interface FailoverOrder {
+  /** Replicas that may become the master: the ids of their connections, and their addresses as in the setting replicaof. */
+  readonly candidates: readonly { client: number; address: string }[];
+  /** 0: for ever. */
+  readonly timeoutMs: number;
+  /** After the timeout the first candidate becomes the master, even if it lacks changes. */
+  readonly force: boolean;
+}

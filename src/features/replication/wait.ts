@@ -7,7 +7,6 @@ import { areSynced, endStamps } from '../../engine/api/journal-stamps.ts';
 import type { Session } from '../../engine/api/session.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
-import { waitForCopies } from '../raft/commands/quorum-wait.ts';
 
 const LOCAL_RANGE = 'ERR value is out of range, value must between 0 and 1';
 const WAIT_ON_REPLICA =
@@ -17,13 +16,43 @@ const WAITAOF_ON_REPLICA =
   'ERR WAITAOF cannot be used with replica instances. Please also note that writes to replicas are just local and are not propagated.';
 const NO_JOURNAL = 'ERR WAITAOF cannot be used when numlocal is set but appendonly is disabled.';
 
+/** The arguments of WAIT and WAITAOF. `local` is null for WAIT. */
+export interface WaitOptions {
+  local: number | null;
+  replicas: number;
+  timeoutMs: number;
+}
+
+/** Reads the arguments of WAIT. Returns null after it has written an error. */
+export function waitOptions(session: Session, args: Args, reply: ReplyWriter): WaitOptions | null {
+  const replicas = longArgument(args, 1, reply);
+  if (Number.isNaN(replicas)) return null;
+  const timeoutMs = msArgument(args, 2, session.nowMs, reply);
+  return Number.isNaN(timeoutMs) ? null : { local: null, replicas, timeoutMs };
+}
+
+/** Reads the arguments of WAITAOF. Returns null after it has written an error. */
+export function waitaofOptions(session: Session, args: Args, reply: ReplyWriter): WaitOptions | null {
+  const local = longArgument(args, 1, reply, LOCAL_RANGE);
+  if (Number.isNaN(local)) return null;
+  if (local < 0 || local > 1) return reject(reply, LOCAL_RANGE);
+  const replicas = longArgument(args, 2, reply, ERR.NOT_POSITIVE);
+  if (Number.isNaN(replicas)) return null;
+  if (replicas < 0) return reject(reply, ERR.NOT_POSITIVE);
+  const timeoutMs = msArgument(args, 3, session.nowMs, reply);
+  return Number.isNaN(timeoutMs) ? null : { local, replicas, timeoutMs };
+}
+
+function reject(reply: ReplyWriter, error: string): null {
+  reply.error(error);
+  return null;
+}
+
 export function wait(session: Session, args: Args, reply: ReplyWriter): void {
   if (session.server.replication.follows) return reply.error(WAIT_ON_REPLICA);
-  const replicas = longArgument(args, 1, reply);
-  if (Number.isNaN(replicas)) return;
-  const timeoutMs = msArgument(args, 2, session.nowMs, reply);
-  if (Number.isNaN(timeoutMs)) return;
-  if (session.server.raft !== null) return waitForCopies(session, args, { local: null, replicas, timeoutMs }, reply);
+  const options = waitOptions(session, args, reply);
+  if (options === null) return;
+  const { replicas, timeoutMs } = options;
   const { blocked, replication } = session.server;
   // all writes of this connection are before it
   const offset = replication.changedNow();
@@ -35,15 +64,9 @@ export function wait(session: Session, args: Args, reply: ReplyWriter): void {
 }
 
 export function waitaof(session: Session, args: Args, reply: ReplyWriter): void {
-  const local = longArgument(args, 1, reply, LOCAL_RANGE);
-  if (Number.isNaN(local)) return;
-  if (local < 0 || local > 1) return reply.error(LOCAL_RANGE);
-  const replicas = longArgument(args, 2, reply, ERR.NOT_POSITIVE);
-  if (Number.isNaN(replicas)) return;
-  if (replicas < 0) return reply.error(ERR.NOT_POSITIVE);
-  const timeoutMs = msArgument(args, 3, session.nowMs, reply);
-  if (Number.isNaN(timeoutMs)) return;
-  if (session.server.raft !== null) return waitForCopies(session, args, { local, replicas, timeoutMs }, reply);
+  const options = waitaofOptions(session, args, reply);
+  if (options === null) return;
+  const { local, replicas, timeoutMs } = options;
   const { journals, replication } = session.server;
   if (replication.follows) return reply.error(WAITAOF_ON_REPLICA);
   if (local === 1 && !journals.some((journal) => journal.enabled)) return reply.error(NO_JOURNAL);

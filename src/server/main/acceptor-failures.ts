@@ -1,16 +1,32 @@
 /** Exceptions in the acceptor's handlers for commands. Those that change no data answer with an error, and the server goes on. */
+
+import type { AcceptorRequest, Asker } from '../../engine/api/acceptor-requests.ts';
 import { exceptionError } from '../../engine/api/errors.ts';
 import { ServerEndedError } from '../../env/host.ts';
 import type { MessageHandlers } from '../threads/message-handlers.ts';
 import type { FromWorker } from '../threads/thread-messages.ts';
 
 /** `reload` is missing because it replaces the data, and `shutdown` because half a shutdown cannot serve. */
-const RECOVERABLE = [
-  ...(['shuffle-clients', 'pause', 'abort-shutdown', 'listen', 'resize', 'move-shard', 'save'] as const),
-  ...(['failover', 'raft', 'cluster', 'slot-migration', 'users-changed'] as const),
-];
+const CORE_REQUESTS = [
+  'shuffle-clients',
+  'pause',
+  'abort-shutdown',
+  'listen',
+  'resize',
+  'move-shard',
+  'save',
+  'users-changed',
+] as const;
 
-type Request = Extract<FromWorker, { kind: (typeof RECOVERABLE)[number] }>;
+type Request = AcceptorRequest & Asker;
+
+/** By kind of request: returns the number of replies that its client expects. */
+export type RecoverableRequests = {
+  readonly [Kind in Request['kind']]?: (request: Extract<Request, { kind: Kind }>) => number;
+};
+
+/** Most requests have a single reply. */
+export const oneReply = (): number => 1;
 
 export interface FailureParts {
   /** True if the acceptor holds a latch: then the handler has failed in the middle of a change. */
@@ -20,13 +36,19 @@ export interface FailureParts {
   answer(request: Request, reply: string): void;
 }
 
-/** Returns `handlers`, with those of RECOVERABLE guarded. These must answer as their last step, or their client would get two replies. */
+/** Returns `handlers`, with those of CORE_REQUESTS and `further` guarded. These must answer as their last step, or their client would get two replies. */
 export function answeringFailures(
   handlers: MessageHandlers<FromWorker>,
+  further: RecoverableRequests,
   parts: FailureParts,
 ): MessageHandlers<FromWorker> {
   const guarded = { ...handlers };
-  for (const kind of RECOVERABLE) {
+  const recoverable: RecoverableRequests = {
+    ...Object.fromEntries(CORE_REQUESTS.map((kind) => [kind, oneReply])),
+    ...further,
+  };
+  for (const kind of Object.keys(recoverable) as Request['kind'][]) {
+    const countReplies = recoverable[kind] as (request: Request) => number;
     const handle = handlers[kind] as (request: Request) => void | Promise<void>;
     guarded[kind] = async (request: Request) => {
       try {
@@ -35,8 +57,7 @@ export function answeringFailures(
         if (error instanceof ServerEndedError || parts.holdsLatch()) throw error;
         parts.warn(`Internal error in ${kind}: ${error instanceof Error ? error.stack : error}`);
         const reply = `-${exceptionError(kind, error).replace(/[^ -~]/g, ' ')}\r\n`;
-        const commands = request.kind === 'cluster' ? request.orders.length : 1;
-        for (let i = 0; i < commands; i++) parts.answer(request, reply);
+        for (let i = countReplies(request); i > 0; i--) parts.answer(request, reply);
       }
     };
   }

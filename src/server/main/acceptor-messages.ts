@@ -3,31 +3,25 @@
 import { heldByMe } from '../../../native-free-shm/latch-watch.ts';
 import { failed } from '../../config/settings-config.ts';
 import { enumWord } from '../../config/settings-table.ts';
+import type { Asker } from '../../engine/api/acceptor-requests.ts';
 import { ERR } from '../../engine/api/errors.ts';
-import { SyncRun } from '../../features/replication/replica/sync-run.ts';
 import { LOADING_BITS } from '../../storage/shard/shared-memory.ts';
 import { reloadJournals } from '../persistence/journal-reload.ts';
-import type { MessageHandlers } from '../threads/message-handlers.ts';
-import type { FromWorker } from '../threads/thread-messages.ts';
+import { awaitedElsewhere, type MessageHandlers } from '../threads/message-handlers.ts';
+import type { CoreFromWorker, FromWorker } from '../threads/thread-messages.ts';
 import type { Acceptor } from './acceptor.ts';
 import { answeringFailures } from './acceptor-failures.ts';
 import { CANNOT_LOAD } from './startup.ts';
 
-function ignore(): void {}
-
-/** The client that waits for a reply. */
-interface Asker {
-  worker: number;
-  session: number;
-}
+const ignore = awaitedElsewhere;
 
 export function acceptorHandlers(acceptor: Acceptor): MessageHandlers<FromWorker> {
   const { startup, log, clientPause, shutdown, saving, supervisor } = acceptor;
   const answer =
-    ({ worker, session }: Asker) =>
+    (asker: Asker) =>
     (reply: string): void =>
-      supervisor.send(worker, { kind: 'answer', session, reply });
-  const handlers: MessageHandlers<FromWorker> = {
+      acceptor.answer(asker, reply);
+  const own: MessageHandlers<CoreFromWorker> = {
     'load-failed': ({ message }) => startup.fatal(`${CANNOT_LOAD}: ${message}`),
     log: ({ level, text }) => {
       // the line may directly follow a CONFIG SET of the level
@@ -54,23 +48,6 @@ export function acceptorHandlers(acceptor: Acceptor): MessageHandlers<FromWorker
     },
     'move-shard': (message) => answer(message)(acceptor.balancer.move(message.shard, message.to)),
     save: (message) => saving.save(message.how, answer(message)),
-    'full-sync': ({ replica }) => acceptor.fullSyncs.add(replica),
-    replicate: () => acceptor.role.follow(),
-    failover: async (message) => {
-      await (message.order === null ? acceptor.failover.abort() : acceptor.failover.start(message.order));
-      answer(message)('+OK\r\n');
-    },
-    raft: async (message) => answer(message)(await acceptor.raft!.ask(message.request)),
-    cluster: async (message) => {
-      for (const reply of await acceptor.cluster!.answer(message.orders)) answer(message)(reply);
-    },
-    'slot-migration': async (message) => answer(message)(await acceptor.cluster!.migrations.answer(message.request)),
-    'handed-over': ({ problem }) => acceptor.failover.answered(problem),
-    'begin-sync': (order) => new SyncRun(acceptor, order).run(),
-    'replicas-changed': () => {
-      acceptor.fullSyncs.tick();
-      return acceptor.replicaWatch.countGoodReplicas(acceptor.host.clock.monotonicMs());
-    },
     'users-changed': async (message) => {
       supervisor.broadcast({ kind: 'check-subscriptions' });
       await supervisor.nextOfAll('subscriptions-checked');
@@ -79,19 +56,12 @@ export function acceptorHandlers(acceptor: Acceptor): MessageHandlers<FromWorker
     reload: async (message) => answer(message)(await reload(acceptor, message.loadsAof)),
     // answers: the acceptor waits for them (Supervisor.next)
     ...{ ready: ignore, scanned: ignore, replayed: ignore, 'rdb-loaded': ignore, 'records-loaded': ignore },
-    ...{
-      'sync-loaded': ignore,
-      'data-swapped': ignore,
-      'region-stepped': ignore,
-      'import-worked': ignore,
-      'slots-dropped': ignore,
-      'rings-added': ignore,
-      'ring-checked': ignore,
-      retired: ignore,
-    },
+    ...{ 'rings-added': ignore, 'ring-checked': ignore, retired: ignore },
     ...{ listening: ignore, 'listen-failed': ignore, quiet: ignore, 'subscriptions-checked': ignore, stopped: ignore },
   };
-  return answeringFailures(handlers, {
+  const handlers = Object.assign(own, ...acceptor.featureParts.map(({ messages }) => messages));
+  const recoverable = Object.assign({}, ...acceptor.featureParts.map((part) => part.recoverable));
+  return answeringFailures(handlers, recoverable, {
     holdsLatch: () => heldByMe(acceptor.access.latches) >= 0,
     warn: (text) => log.line('warning', text),
     answer: (request, reply) => answer(request)(reply),
@@ -99,16 +69,16 @@ export function acceptorHandlers(acceptor: Acceptor): MessageHandlers<FromWorker
 }
 
 /** Listens as the settings say. Returns the reply of CONFIG SET. */
-async function listen({ listeners, cluster }: Acceptor): Promise<string> {
+async function listen({ listeners, featureParts }: Acceptor): Promise<string> {
   const failure = await listeners.follow();
-  if (failure === null) await cluster?.followSettings();
+  if (failure === null) for (const part of featureParts) await part.afterListen?.();
   return failure === null ? '+OK\r\n' : `-${failed(failure.setting, failure.reason)}\r\n`;
 }
 
 /** DEBUG RELOAD and LOADAOF: drops the data and loads it again. Returns the reply. */
 async function reload(acceptor: Acceptor, loadsAof: boolean): Promise<string> {
   const { access, supervisor, snapshots, memory, settings, log } = acceptor;
-  if (acceptor.raft !== null) return '-ERR A member of a Raft group loads its data only at the start\r\n';
+  if (acceptor.dataKeeper !== undefined) return `-${acceptor.dataKeeper.reloadError}\r\n`;
   if ((access.stateBits() & LOADING_BITS) !== 0) return '-LOADING the data set is being loaded already\r\n';
   // the final snapshot would have only the keys that are loaded by then
   if (acceptor.shutdown.hasBegun) return '-ERR The server is shutting down\r\n';

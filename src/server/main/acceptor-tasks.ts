@@ -8,7 +8,7 @@ import type { Acceptor } from './acceptor.ts';
 export function acceptorTasks(acceptor: Acceptor): PeriodicTask[] {
   const { access, counters, samples, shutdown, saving, prefaulter, journalThreads, latchHolds, log, settings } =
     acceptor;
-  const { host, stream, fullSyncs, replicaWatch, runningScripts, clientRecords } = acceptor;
+  const { runningScripts, clientRecords } = acceptor;
   const usedBytes = (): number => access.liveBytes() + runningScripts.storedBytes + clientRecords.dynamicBytes();
   return [
     {
@@ -24,16 +24,6 @@ export function acceptorTasks(acceptor: Acceptor): PeriodicTask[] {
     { name: 'start and end workers', everyMs: 100, run: () => acceptor.pool.tick() },
     { name: 'balance shards', everyMs: 1000, run: () => acceptor.balancer.tick() },
     { name: 'log long latch holds', everyMs: 100, run: () => latchHolds.tick() },
-    { name: 'beat for the cluster thread', everyMs: 100, run: () => acceptor.cluster?.beat() },
-    { name: 'begin full synchronizations', everyMs: 100, run: () => fullSyncs.tick() },
-    { name: 'count replicas', everyMs: 1000, run: (nowMs) => host.watch(replicaWatch.tick(nowMs)) },
-    {
-      name: 'ping replicas',
-      get everyMs() {
-        return settings.number('repl-ping-replica-period') * 1000;
-      },
-      run: () => stream.ping(),
-    },
     {
       name: 'follow the setting loglevel',
       everyMs: 100,

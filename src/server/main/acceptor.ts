@@ -8,6 +8,7 @@ import { listenersOf, mainPort, missingPortError } from '../../config/listeners.
 import type { LoadedSettings } from '../../config/settings-parser.ts';
 import { SettingsStore, type SettingValues } from '../../config/settings-store.ts';
 import { REDIS_VERSION } from '../../config/version.ts';
+import type { Asker } from '../../engine/api/acceptor-requests.ts';
 import type { CommandTable } from '../../engine/api/command.ts';
 import { setHistoryRules } from '../../engine/api/history-rules.ts';
 import { threadUsers } from '../../engine/api/thread-users.ts';
@@ -16,20 +17,9 @@ import type { Log } from '../../engine/stats/log.ts';
 import { SAVE } from '../../engine/stats/save-state.ts';
 import { COUNTER_NAMES, type ServerCounters } from '../../engine/stats/server-counters.ts';
 import { ServerSamples } from '../../engine/stats/server-samples.ts';
-import { systemFiles } from '../../env/files.ts';
 import type { Host } from '../../env/host.ts';
 import { idleCoresMeter } from '../../env/idle-cores.ts';
 import { randomHex } from '../../env/random.ts';
-import { ClusterPorts } from '../../features/cluster/cluster-ports.ts';
-import type { ClusterMember } from '../../features/cluster/node/cluster-member.ts';
-import type { RaftNode } from '../../features/raft/node/raft-node.ts';
-import { Failover } from '../../features/replication/master/failover.ts';
-import { FullSyncs } from '../../features/replication/master/full-syncs.ts';
-import { ReplicaWatch } from '../../features/replication/master/replica-watch.ts';
-import { ShutdownWait } from '../../features/replication/master/shutdown-wait.ts';
-import { restoreApplyError } from '../../features/replication/replica/apply-errors.ts';
-import { resumeHistory, saveHistory } from '../../features/replication/replica/history-restart.ts';
-import { ReplicaRole } from '../../features/replication/replica/replica-role.ts';
 import { StreamLog } from '../../storage/backlog/stream-log.ts';
 import { ShardAccess } from '../../storage/shard/shard-access.ts';
 import { ACCEPTOR, FIRST_WORKER, STATE } from '../../storage/shard/shared-memory.ts';
@@ -59,6 +49,7 @@ import { loadUsers } from '../threads/user-settings.ts';
 import { acceptorHandlers } from './acceptor-messages.ts';
 import { acceptorTasks } from './acceptor-tasks.ts';
 import { ConnectionRouter } from './connection-router.ts';
+import type { DataKeeper, MainFeatures, MainPart, PreparedStart } from './feature.ts';
 import { JournalThreads } from './journal-threads.ts';
 import { LatchHoldReport } from './latch-hold-report.ts';
 import { NewConnections } from './new-connections.ts';
@@ -104,14 +95,9 @@ export class Acceptor {
   readonly router: ConnectionRouter;
   readonly listeners: TcpListeners;
   readonly stream: StreamLog;
-  readonly fullSyncs: FullSyncs;
-  readonly role: ReplicaRole;
-  readonly replicaWatch: ReplicaWatch;
-  readonly failover: Failover;
-  /** Null: Raft is off. */
-  readonly raft: RaftNode | null;
-  /** Null: cluster mode is off. */
-  cluster: ClusterMember | null = null;
+  readonly features: MainFeatures = {};
+  /** The parts of the features that are on. */
+  readonly featureParts: MainPart[] = [];
   readonly commands: CommandTable;
   /** Words of SAVE. */
   readonly saves: Float64Array;
@@ -120,9 +106,8 @@ export class Acceptor {
   private readonly startedMs: number;
 
   /** `workerLinks`: load their modules already, and wait for their memory. */
-  constructor(loaded: LoadedSettings, workerLinks: readonly WorkerLink[], host: Host, raft: RaftNode | null = null) {
+  constructor({ loaded, commands, starts }: PreparedStart, workerLinks: readonly WorkerLink[], host: Host) {
     this.host = host;
-    this.raft = raft;
     this.startedMs = host.clock.monotonicMs();
     this.loaded = loaded;
     const settingsMemory = SettingsStore.create(
@@ -133,8 +118,8 @@ export class Acceptor {
     const startup = (this.startup = new Startup(settings, host, loaded.configFile === ''));
     const log = (this.log = startup.log);
     const dataDirectory = (this.dataDirectory = new DataDirectory(settings, log, host));
-    if (raft === null) startup.refuseRaftFolder();
-    else dataDirectory.skipsFiles = !raft.founds;
+    if (!settings.flag('raft')) startup.refuseRaftFolder();
+    if (starts.some((start) => start.skipsFiles)) dataDirectory.skipsFiles = true;
     const wanted = settings.number('shards');
     const shards = startup.step(CANNOT_LOAD, () => dataDirectory.open(wanted || availableParallelism(), wanted !== 0));
     this.firstWorkers = workerLinks;
@@ -146,14 +131,14 @@ export class Acceptor {
         { shards, isStriped: dataDirectory.isStriped },
         host.clock.wallMs(),
         host.mostShardBytes,
-        raft?.identity.group.hashKey,
+        starts,
       ),
     ));
     const { shared, journal } = memory;
     const workers = shared.mostWorkers;
     this.threads = FIRST_WORKER + workers;
     const access = (this.access = new ShardAccess(shared, ACCEPTOR, this.threads));
-    this.commands = commandsNamedBy(settings.text('rename-command'));
+    this.commands = commandsNamedBy(commands, settings.text('rename-command'));
     const users = threadUsers(memory.users, this.commands, settings, access);
     const problem = loadUsers(settings, users);
     if (problem !== null) startup.fatal(`The users cannot be loaded: ${problem}`);
@@ -172,6 +157,7 @@ export class Acceptor {
     const snapshots = (this.snapshots = new Snapshots({
       ...{ host, settings, log, access, saves, shared, thread: this.threads + 1 },
       changes: () => counters.sum('changes'),
+      isBehind: () => this.dataKeeper?.isBehind() === true,
       libraries: () => runningScripts.libraryCodes(),
       place: () => this.stream.place(),
       aux: () => [
@@ -182,16 +168,24 @@ export class Acceptor {
         ['aof-base', '0'],
       ],
     }));
-    this.saving = new Saving({ host, settings, log, access, saves, journal, snapshots, raft });
+    this.saving = new Saving({
+      host,
+      settings,
+      log,
+      access,
+      saves,
+      journal,
+      snapshots,
+      dataKeeper: () => this.dataKeeper,
+    });
     this.clientPause = new ClientPause(access, () => access.ringWorkers(), host);
     this.stream = new StreamLog(memory.replication, (worker) => access.ringWorker(worker));
     this.shutdown = new Shutdown({
-      ...{ host, log, settings, access, journal, supervisor, raft },
-      replicas: new ShutdownWait({ host, settings, log, stream: this.stream, clientPause: this.clientPause }),
+      ...{ host, log, settings, access, journal, supervisor },
+      hooks: this.featureParts,
       isBusy: () => runningScripts.isBusy(settings.number('busy-reply-threshold'), host.clock.steadyMs()),
       hasJournalThread: () => this.journalThreads.startIfNeeded(),
       save: () => snapshots.save(() => {}, false),
-      sealed: () => saveHistory(this),
       stopSaving: () => snapshots.stop(),
       stopListening: () => this.listeners.close(),
       manager: (this.manager = new ServiceManager(settings, log)),
@@ -202,8 +196,7 @@ export class Acceptor {
       threads: this.threads + 1,
     });
     this.prefaulter = new MemoryPrefaulter(shared, access, host);
-    this.latchHolds = new LatchHoldReport(host, access, shared, (text) => log.line('warning', text));
-    const clusterPorts = settings.flag('cluster-ports') ? new ClusterPorts(settings, access, memory.topology) : null;
+    this.latchHolds = new LatchHoldReport(host, this.commands, access, shared, (text) => log.line('warning', text));
     this.newConnections = new NewConnections({
       ...{ settings, clock: host.clock, access, workers, counters: counters.own(workers) },
       serving: () => this.router.serving,
@@ -212,7 +205,7 @@ export class Acceptor {
         return users.isOpen;
       },
       send: (worker, socket, port, nodePort) => supervisor.send(worker, { kind: 'client', socket, port, nodePort }),
-      workerOfNode: (node) => clusterPorts!.workerOf(node),
+      workerOfNode: (node) => this.listeners.nodePorts!.workerOf(node),
       denyTls: (worker, socket, reply) => supervisor.send(worker, { kind: 'deny-tls', socket, reply }),
     });
     this.router = new ConnectionRouter({
@@ -223,20 +216,13 @@ export class Acceptor {
       send: (worker, message) => supervisor.send(worker, message),
     });
     this.listeners = new TcpListeners({
-      ...{ settings, tls: new TlsStore(memory.tls), clusterPorts },
+      ...{ settings, tls: new TlsStore(memory.tls) },
       accept: host.guard((socket, port, nodePort) => this.newConnections.accept(socket, port, nodePort), undefined),
       warn: (text) => log.line('warning', text),
     });
     this.pool = new WorkerPool(this, this.sockets, (worker) => this.newConnections.openOf(worker));
     this.balancer = new ShardBalancer(this);
-    this.replicaWatch = new ReplicaWatch(settings, access, this.stream);
-    this.role = new ReplicaRole(this);
-    this.failover = new Failover({
-      ...{ host, settings, stream: this.stream, clientPause: this.clientPause, role: this.role, log },
-    });
-    this.fullSyncs = new FullSyncs({
-      ...{ host, settings, log, files: systemFiles, access, saves, snapshots, stream: this.stream, supervisor },
-    });
+    for (const start of starts) this.featureParts.push(start.createPart(this));
     host.atExit(() => {
       this.listeners.close();
       this.newConnections.dropWaiting();
@@ -244,9 +230,19 @@ export class Acceptor {
     const handlers = acceptorHandlers(this);
   }
 
+  /** It is undefined if the journal files keep the data. */
+  get dataKeeper(): DataKeeper | undefined {
+    return this.featureParts.find((part) => part.dataKeeper !== undefined)?.dataKeeper;
+  }
+
+  /** Sends a reply, which is RESP in latin1, to the client that waits for it. */
+  answer({ worker, session }: Asker, reply: string): void {
+    this.supervisor.send(worker, { kind: 'answer', session, reply });
+  }
+
   /** Starts the server. Returns when the data is loaded. */
   async run(): Promise<void> {
-    const { host, settings, startup, log, access, shutdown, newConnections } = this;
+    const { host, settings, startup, log, access, shutdown, newConnections, featureParts } = this;
     shutdown.watchProcess();
     if (this.loaded.withoutEffect.length > 0)
       log.line('warning', `Settings without effect in this version: ${this.loaded.withoutEffect.join(', ')}`);
@@ -258,7 +254,7 @@ export class Acceptor {
     // a socket with `data` events may hold bytes that it has read
     this.router.canMove = staticReader && this.sockets.way === 'transfer' && this.firstWorkers[0].isLocal !== true;
     await this.listen();
-    if (settings.flag('cluster-enabled')) await this.openCluster();
+    for (const part of featureParts) await part.beforeLoad?.();
     // after listening: if the port is taken, the pid file may be that of the other server
     startup.writePidFile();
     startup.announce();
@@ -269,7 +265,7 @@ export class Acceptor {
     const rest = new Rest(host, access, ACCEPTOR, this.counters);
     const wakeTasks = runPeriodically(
       host,
-      acceptorTasks(this),
+      [...acceptorTasks(this), ...featureParts.flatMap(({ tasks = [] }) => tasks)],
       () => {
         access.mustHoldNothing();
         return host.clock.monotonicMs();
@@ -287,18 +283,16 @@ export class Acceptor {
     const problem = switchRules({ access, memory: this.memory.journal }, settings.text('durability-rule'));
     if (problem !== null) startup.fatal(`The durability rules cannot be put in force: ${problem}`);
     switchMemoryRules(access, settings.text('memory-rule'));
-    await this.raft?.start(this);
-    await this.replicaWatch.countGoodReplicas(host.clock.monotonicMs());
-    restoreApplyError(settings, this.stream, this.log);
+    for (const part of featureParts) await part.afterLoad?.();
     await underAllLatchesSoon(access, () => {
-      resumeHistory(this);
+      for (const part of featureParts) part.endLoading?.();
       setHistoryRules(access.process, settings.text('history-rule'), 0);
       access.setState(STATE.loading, false);
     });
-    await this.cluster?.start();
+    for (const part of featureParts) await part.beforeAccept?.();
     patience.close();
     newConnections.acceptAll();
-    if (settings.text('replicaof') !== '' || this.stream.applyError.exists) await this.role.follow();
+    for (const part of featureParts) await part.afterStart?.();
     shutdown.noteServing();
     const { inService: workers, ofShard: shards } = access.owners;
     log.line('notice', `${workers} workers, ${shards.length} shards, port ${mainPort(settings)}, PID: ${process.pid}`);
@@ -330,12 +324,6 @@ export class Acceptor {
     const failure = await this.listeners.follow();
     if (failure === null) return;
     this.startup.fatalPort(`${failure.fatal}${failure.setting === 'port' ? ' Choose another port with --port.' : ''}`);
-  }
-
-  private async openCluster(): Promise<void> {
-    const { ClusterMember } = await import('../../features/cluster/node/cluster-member.ts');
-    this.cluster = new ClusterMember(this);
-    await this.cluster.open();
   }
 
   private async listenUnix(): Promise<void> {

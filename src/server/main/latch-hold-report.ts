@@ -3,6 +3,7 @@
  * Redis.
  */
 import { LatchWatch, type LongHold } from '../../../native-free-shm/latch-watch.ts';
+import type { CommandTable } from '../../engine/api/command.ts';
 import type { Host } from '../../env/host.ts';
 import type { ShardAccess } from '../../storage/shard/shard-access.ts';
 import { FIRST_WORKER, type SharedMemory } from '../../storage/shard/shared-memory.ts';
@@ -12,13 +13,21 @@ const UNKNOWN = 'a command';
 
 export class LatchHoldReport {
   private readonly host: Host;
+  private readonly commands: CommandTable;
   private readonly access: ShardAccess;
   private readonly workers: number;
   private readonly watch: LatchWatch;
   private readonly log: (text: string) => void;
 
-  constructor(host: Host, access: ShardAccess, shared: Pick<SharedMemory, 'mostWorkers'>, log: (text: string) => void) {
+  constructor(
+    host: Host,
+    commands: CommandTable,
+    access: ShardAccess,
+    shared: Pick<SharedMemory, 'mostWorkers'>,
+    log: (text: string) => void,
+  ) {
     this.host = host;
+    this.commands = commands;
     this.access = access;
     this.workers = shared.mostWorkers;
     this.watch = new LatchWatch(access.latches, access.heartbeats, FIRST_REPORT_MS);
@@ -27,20 +36,14 @@ export class LatchHoldReport {
 
   tick(): void {
     const hold = this.watch.check(this.host.clock.steadyMs());
-    if (hold !== null) this.host.watch(this.report(hold, this.access.heartbeats.taskWord(hold.thread)[0]));
+    if (hold !== null) this.report(hold, this.access.heartbeats.taskWord(hold.thread)[0]);
   }
 
-  private async report({ thread, latches, ms }: LongHold, task: number): Promise<void> {
+  private report({ thread, latches, ms }: LongHold, task: number): void {
     const worker = thread - FIRST_WORKER;
     const who = worker >= 0 && worker < this.workers ? `Worker ${worker}` : `Thread ${thread}`;
     const shards = `${latches.length === 1 ? 'shard' : 'shards'} ${latches.join(', ')}`;
-    const what = task === 0 ? UNKNOWN : await commandName(task - 1).catch(() => UNKNOWN);
+    const what = task === 0 ? UNKNOWN : this.commands.byId[task - 1].fullName.toUpperCase().replace('|', ' ');
     this.log(`${who} has been running ${what} for ${Math.round(ms / 1000)} s; commands on ${shards} wait for it`);
   }
-}
-
-/** The acceptor loads the command table only for this. Rejects if the program's files are gone. */
-async function commandName(id: number): Promise<string> {
-  const { COMMANDS } = await import('../../commands/command-table.ts');
-  return COMMANDS.byId[id].fullName.toUpperCase().replace('|', ' ');
 }

@@ -6,6 +6,7 @@ import { COUNTER } from '../../engine/stats/server-counters.ts';
 import type { Clock } from '../../env/clock.ts';
 import type { ShardAccess } from '../../storage/shard/shard-access.ts';
 import { FIRST_WORKER, PROCESS } from '../../storage/shard/shared-memory.ts';
+import { closeWith, TOO_MANY } from '../net/refused-connections.ts';
 import { ANY_WORKER } from '../threads/routing-messages.ts';
 import type { PortKind } from '../threads/thread-messages.ts';
 
@@ -13,7 +14,6 @@ const DENIED =
   '-DENIED Skein is running in protected mode because protected mode is enabled and no password is set for the default user. ' +
   'In this mode connections are only accepted from the loopback interface. To let other computers connect, set a password ' +
   '(CONFIG SET requirepass), or disable protected mode (CONFIG SET protected-mode no) where the network is trusted.\r\n';
-const TOO_MANY = '-ERR max number of clients reached\r\n';
 /** A worker whose event loop has not turned for this long gets no new connections (rule "stuck workers"). */
 const STUCK_MS = 500;
 /**
@@ -141,15 +141,4 @@ function refusalOverHttp(reply: string): string {
 function isLoopback(socket: net.Socket): boolean {
   const address = socket.remoteAddress ?? '';
   return address.startsWith('127.') || address === '::1' || address.startsWith('::ffff:127.');
-}
-
-/** Does not wait for the client to close its side: the connection would keep a file descriptor. */
-export function closeWith(socket: net.Socket, text: string): void {
-  socket.on('error', () => socket.destroy());
-  socket.write(text, () => socket.destroy());
-}
-
-/** Refuses a connection beyond maxclients. */
-export function refuseTooMany(socket: net.Socket): void {
-  closeWith(socket, TOO_MANY);
 }

@@ -5,7 +5,7 @@ import { Counters } from '../../../native-free-shm/counters.ts';
 import type { SettingsMemory, SettingsStore } from '../../config/settings-store.ts';
 import { createAclLog } from '../../engine/acl/acl-log.ts';
 import { createUsers } from '../../engine/acl/users.ts';
-import { createBusLog, createPubsubMemory } from '../../engine/pubsub/pubsub-memory.ts';
+import { createPubsubMemory } from '../../engine/pubsub/pubsub-memory.ts';
 import { createScriptStore } from '../../engine/scripting/script-store.ts';
 import { createClientRecords } from '../../engine/stats/client-records.ts';
 import { COMMAND_ROOM, createCommandStats } from '../../engine/stats/command-stats.ts';
@@ -20,7 +20,6 @@ import { createShardLoads } from '../../engine/stats/shard-loads.ts';
 import { createSlotLoads } from '../../engine/stats/slot-loads.ts';
 import { createSlowLog } from '../../engine/stats/slow-log.ts';
 import { random32 } from '../../env/random.ts';
-import { createBusStatus } from '../../features/cluster/bus-status.ts';
 import { newHistoryId } from '../../storage/backlog/history-id.ts';
 import { createReplicationMemory } from '../../storage/backlog/replication-memory.ts';
 import type { Sharding } from '../../storage/files/data-set.ts';
@@ -32,6 +31,7 @@ import { TlsStore } from '../net/tls-store.ts';
 import { clientCapacity } from '../threads/open-files.ts';
 import type { ThreadStart } from '../threads/thread-messages.ts';
 import { mostWorkers } from '../threads/worker-count.ts';
+import type { MainStart } from './feature.ts';
 
 /** More parallel syncs do not make a disk faster. */
 const MAX_SYNC_LANES = 3;
@@ -49,19 +49,26 @@ export function createProcessMemory(
   { shards, isStriped = false }: Sharding,
   startedMs: number,
   mostShardBytes: number,
-  hashKey: [number, number] = [random32() | 0, random32() | 0],
+  starts: readonly MainStart[],
 ): ProcessMemory {
   const workers = mostWorkers(settings.number('max-workers'), firstWorkers);
   const arenaBytes = Math.min(arenaRoom(totalmem()), mostShardBytes);
-  const isCluster = settings.flag('cluster-enabled');
   const databases = settings.number('databases');
+  const hashKey = starts.find((start) => start.hashKey !== undefined)?.hashKey ?? [random32() | 0, random32() | 0];
+  const shared = createSharedMemory({
+    shards,
+    workers: firstWorkers,
+    mostWorkers: workers,
+    databases,
+    // A replica loads the snapshot of its master into hidden databases.
+    rootCount: 2 * databases,
+    arenaBytes,
+    hashKey,
+    hasSlotIndex: settings.flag('cluster-enabled'),
+    isStriped,
+  });
   return {
-    // a replica loads the snapshot of its master into hidden databases
-    shared: createSharedMemory({
-      ...{ shards, workers: firstWorkers, mostWorkers: workers, hasRaft: settings.flag('raft') },
-      ...{ databases, rootCount: 2 * databases, arenaBytes, hashKey },
-      ...{ isCluster, isStriped },
-    }),
+    shared,
     settings: settingsMemory,
     journal: createJournalMemory(shards, {
       lanes: Math.min(shards - 1, MAX_SYNC_LANES),
@@ -84,11 +91,11 @@ export function createProcessMemory(
     largeRequests: createSlowLog(),
     largeReplies: createSlowLog(),
     hotKeys: createHotKeys(workers),
-    pubsub: { ...createPubsubMemory(workers, shards), ...(isCluster && { bus: createBusLog() }) },
+    pubsub: createPubsubMemory(workers, shards),
     scripts: createScriptStore(),
     tls: TlsStore.create(),
     topology: createTopologyMemory(settings.flag('cluster-enabled')),
-    bus: settings.flag('cluster-enabled') ? createBusStatus() : null,
+    features: Object.assign({}, ...starts.map((start) => start.createMemory?.(shared))),
     saves: createSaveState(startedMs),
     replication: createReplicationMemory(workers, newHistoryId(), mostShardBytes),
   };

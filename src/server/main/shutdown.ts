@@ -1,7 +1,7 @@
 /**
  * How the process ends.
  *
- *   clean      SHUTDOWN or a signal: replicas catch up, a Raft leader hands over ─► writes refused ─► snapshot, if wanted ─► no new connections ─► workers send
+ *   clean      SHUTDOWN or a signal: features drain and hand over (ShutdownHooks) ─► writes refused ─► snapshot, if wanted ─► no new connections ─► workers send
  *              pending replies to other workers, then to their own clients ─► journals sealed ─► exit 0
  *   at once    while the data is loaded ─► exit 0, the files stay unchanged       while a slow script runs ─► exit 0, its changes are lost
  *              a second signal ─► published records written ─► exit 1
@@ -14,11 +14,10 @@
 import { rmSync } from 'node:fs';
 import { SHUTDOWN_WORDS } from '../../config/settings-process.ts';
 import type { SettingsStore } from '../../config/settings-store.ts';
+import type { ShutdownRequest } from '../../engine/api/acceptor-requests.ts';
 import type { Log } from '../../engine/stats/log.ts';
 import type { Host } from '../../env/host.ts';
 import { pause } from '../../env/pauses.ts';
-import type { RaftNode } from '../../features/raft/node/raft-node.ts';
-import type { ShutdownWait } from '../../features/replication/master/shutdown-wait.ts';
 import { JournalControl } from '../../storage/journal/journal-control.ts';
 import { type JournalMemory, POLICY } from '../../storage/journal/journal-memory.ts';
 import type { ShardAccess } from '../../storage/shard/shard-access.ts';
@@ -29,7 +28,6 @@ import { underAllLatchesSoon } from '../threads/all-latches.ts';
 import { crashReport } from '../threads/crash-report.ts';
 import { stackOf } from '../threads/source-places.ts';
 import type { Supervisor } from '../threads/supervisor.ts';
-import type { ShutdownRequest } from '../threads/thread-messages.ts';
 import type { ServiceManager } from './service-manager.ts';
 
 const REFUSED = '-ERR Errors trying to SHUTDOWN. Check logs.\r\n';
@@ -37,6 +35,22 @@ const JOURNAL_STOP_MS = 60_000;
 /** The terminal sends Ctrl-C to the server and to `npm start`, which passes it on: a second signal so soon after the first is ignored. */
 const HAS_ECHO = process.env['npm_lifecycle_event'] === 'start';
 const ECHO_MS = 1000;
+
+/** The steps of a feature in a clean shutdown, in their order. SHUTDOWN NOW skips the first two. */
+export interface ShutdownHooks {
+  /** Waits until other nodes have what they need. Resolves with false if the wait was aborted. */
+  drain?(): Promise<boolean>;
+  /** Ends `drain` early. Returns false if it is not running. */
+  interruptDrain?(how: 'hurried' | 'aborted'): boolean;
+  /** Gives this node's duties to others. Commands still run meanwhile. */
+  handOver?(): Promise<void>;
+  /** The shutdown has failed or was aborted, and the server goes on. */
+  cancelStop?(): void;
+  /** No command changes data any more, and the ports are closed. */
+  beforeStop?(): Promise<void>;
+  /** The journals have all changes, and are closed. */
+  afterStop?(): void;
+}
 
 export interface ShutdownParts {
   host: Host;
@@ -46,8 +60,7 @@ export interface ShutdownParts {
   journal: JournalMemory;
   supervisor: Supervisor;
   manager: ServiceManager;
-  replicas: ShutdownWait;
-  raft: RaftNode | null;
+  hooks: readonly ShutdownHooks[];
   /** True if a slow script runs. */
   isBusy: () => boolean;
   /** Starts the journal thread if there is a journal since a moment ago. False: there never was one. */
@@ -55,13 +68,11 @@ export interface ShutdownParts {
   /** Takes a snapshot. Returns null, or why it failed. */
   save: () => Promise<string | null>;
   stopSaving: () => Promise<void>;
-  /** The journals have all changes, and are closed. */
-  sealed: () => void;
   stopListening: () => void;
 }
 
 export class Shutdown {
-  /** The shutdown has begun, but still waits until other members of the Raft group lead. */
+  /** The shutdown has begun, but still waits for ShutdownHooks.handOver. */
   isHandingOver = false;
   private readonly parts: ShutdownParts;
   private readonly control: JournalControl;
@@ -126,7 +137,7 @@ export class Shutdown {
 
   /** Clean shutdown. `refuse` gets an error reply if it is not possible; otherwise the client sees its connection close. */
   async request(request: ShutdownRequest, refuse: (reply: string) => void): Promise<void> {
-    const { log, access, supervisor, replicas } = this.parts;
+    const { log, access, supervisor, hooks } = this.parts;
     if (this.isLoading) return this.leaveWhileLoading();
     if (this.parts.isBusy()) {
       // the script may never end; its changes are not published. Clients come here only by SHUTDOWN NOSAVE
@@ -137,7 +148,7 @@ export class Shutdown {
     if (this.begun) {
       this.refusals.push(refuse);
       const isUrgent = request.now || request.force;
-      if (isUrgent && !replicas.interrupt('hurried')) supervisor.broadcast({ kind: 'stop', now: true });
+      if (isUrgent && !this.interruptDrain('hurried')) supervisor.broadcast({ kind: 'stop', now: true });
       return;
     }
     if (this.control.state !== 0 && !request.force) {
@@ -151,16 +162,16 @@ export class Shutdown {
     this.begun = true;
     this.refusals.push(refuse);
     log.line('warning', 'User requested shutdown...');
-    if (!request.now && !(await replicas.wait())) return this.goOn();
+    if (!request.now) for (const hook of hooks) if ((await hook.drain?.()) === false) return this.goOn();
     this.isHandingOver = true;
-    if (!request.now) await this.parts.raft?.shutdownStep('retire');
+    if (!request.now) for (const hook of hooks) await hook.handOver?.();
     this.isHandingOver = false;
     this.parts.manager.send('STOPPING=1\n');
     await underAllLatchesSoon(access, () => access.setState(STATE.shuttingDown, true));
     await this.parts.stopSaving();
     if (!(await this.saved(request))) return this.goOn();
     this.parts.stopListening();
-    await this.parts.raft?.shutdownStep('stop');
+    for (const hook of hooks) await hook.beforeStop?.();
     await this.quiesce();
     supervisor.broadcast({ kind: 'stop', now: request.now || this.forced });
     await supervisor.allStopped();
@@ -169,17 +180,20 @@ export class Shutdown {
 
   /** SHUTDOWN ABORT. False: no shutdown waits for replicas; its later steps cannot be aborted. */
   abort(): boolean {
-    const isAborted = this.parts.replicas.interrupt('aborted');
+    const isAborted = this.interruptDrain('aborted');
     if (isAborted) this.parts.log.line('notice', 'Shutdown manually aborted.');
     return isAborted;
+  }
+
+  private interruptDrain(how: 'hurried' | 'aborted'): boolean {
+    return this.parts.hooks.some((hook) => hook.interruptDrain?.(how) === true);
   }
 
   /** The shutdown has failed or was aborted. */
   private goOn(): void {
     this.begun = this.forced = false;
     this.signalledMs = Number.NEGATIVE_INFINITY;
-    this.parts.replicas.release();
-    this.parts.raft?.shutdownStep('resume');
+    for (const hook of this.parts.hooks) hook.cancelStop?.();
     for (const refuse of this.refusals.splice(0)) refuse(REFUSED);
   }
 
@@ -209,7 +223,7 @@ export class Shutdown {
   /** All workers have stopped: syncs the journals and exits. */
   private async finish(): Promise<never> {
     const clean = await this.stopJournal();
-    if (clean) this.parts.sealed();
+    if (clean) for (const hook of this.parts.hooks) hook.afterStop?.();
     this.parts.log.line(
       'warning',
       clean ? 'Skein is now ready to exit, bye bye...' : 'The journal could not be written to its end',

@@ -11,7 +11,9 @@ import {
   unknownSubcommand,
 } from '../../config/settings-parser.ts';
 import { REDIS_VERSION, SKEIN_VERSION } from '../../config/version.ts';
+import type { CommandTable } from '../../engine/api/command.ts';
 import { realDirectory } from '../../env/files.ts';
+import { renameCommands } from '../threads/command-names.ts';
 
 const SOURCES: SettingsSources = {
   readFile: (path) => readFileSync(path),
@@ -22,7 +24,7 @@ const SOURCES: SettingsSources = {
 };
 
 /** Null: the command line asked for information, which was printed. Bad settings end the process. */
-export async function prepareStart(args: readonly string[]): Promise<LoadedSettings | null> {
+export function prepareStart(args: readonly string[], commands: CommandTable): LoadedSettings | null {
   const wanted = informationWanted(args);
   if (wanted === 'version')
     process.stdout.write(`Skein server v=${SKEIN_VERSION} redis=${REDIS_VERSION} node=${process.versions.node}\n`);
@@ -38,7 +40,7 @@ export async function prepareStart(args: readonly string[]): Promise<LoadedSetti
   if (title !== null) process.title = title;
   try {
     const loaded = loadSettings(args, SOURCES);
-    await checkRenames(loaded);
+    checkRenames(loaded, commands);
     return loaded;
   } catch (error) {
     if (!(error instanceof SettingsError)) throw error;
@@ -47,13 +49,11 @@ export async function prepareStart(args: readonly string[]): Promise<LoadedSetti
   }
 }
 
-/** Checks `rename-command`, which the workers carry out. Loads the command table only if commands are renamed. */
-async function checkRenames({ values, places }: LoadedSettings): Promise<void> {
+/** Checks `rename-command`, which the workers carry out. */
+function checkRenames({ values, places }: LoadedSettings, commands: CommandTable): void {
   const renames = values.get('rename-command') as string;
   if (renames === '') return;
-  const { renameCommands } = await import('../threads/command-names.ts');
-  const { COMMANDS } = await import('../../commands/command-table.ts');
-  const refused = renameCommands(COMMANDS.copy(), renames);
+  const refused = renameCommands(commands.copy(), renames);
   if (refused === null) return;
   const place = places.get('rename-command')?.[refused.index];
   throw new SettingsError(`${place}: 'rename-command' cannot be obeyed: ${refused.problem}.`);

@@ -118,12 +118,11 @@ export class WorkerPool {
   }
 
   private mayEnd(worker: number): boolean {
-    const { access, shutdown, fullSyncs } = this.acceptor;
+    const { access, shutdown, featureParts } = this.acceptor;
     if (worker < access.owners.inService || this.connectionsOf(worker) > 0 || !this.sockets.letsThreadsEnd)
       return false;
-    // it may load shards, or get a snapshot file to close
-    if (access.raft?.isIncomplete) return false;
-    return (access.stateBits() & LOADING_BITS) === 0 && !fullSyncs.isRunning && !shutdown.hasBegun;
+    if (featureParts.some((part) => part.mayEndWorkers?.() === false)) return false;
+    return (access.stateBits() & LOADING_BITS) === 0 && !shutdown.hasBegun;
   }
 
   /** Ends the thread, unless it has work left: then a later tick tries again. */

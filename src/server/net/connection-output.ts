@@ -3,8 +3,6 @@ import type { Socket } from 'node:net';
 import type { Session } from '../../engine/api/session.ts';
 import { COUNTER } from '../../engine/stats/server-counters.ts';
 import type { Host } from '../../env/host.ts';
-import { outputLimitError } from '../../features/raft/proxy/link-protocol.ts';
-import { LINK_STATE } from '../../features/raft/relayed.ts';
 import {
   type ConnectionLimits,
   MAX_ANONYMOUS_OUTPUT_BYTES,
@@ -70,9 +68,9 @@ export class ConnectionOutput implements OutputSink {
   }
 
   private get limit(): OutputLimit {
-    const { isSubscriber, feed } = this.owner.session;
+    const { isSubscriber, isReplica } = this.owner.session;
     // the output of a replica waits in the stream, where its feed checks the limit
-    if (feed !== null) return NO_LIMIT;
+    if (isReplica) return NO_LIMIT;
     return this.limits.output[isSubscriber ? OUTPUT_CLASS.pubsub : OUTPUT_CLASS.normal];
   }
 
@@ -100,11 +98,11 @@ export class ConnectionOutput implements OutputSink {
     return last !== (this.lastUnsentBytes = this.writer.unsentBytes);
   }
 
-  /** Tells a member whose client this connection stands for that the limit is exceeded. The line cannot overtake unsent output. */
-  reportLimitToMember(): void {
-    const { linkState, linkNonce } = this.owner.session;
-    if (linkState === LINK_STATE.none || this.bytes > 0 || this.closed) return;
-    const line = Buffer.from(`-${outputLimitError(linkNonce)}\r\n`);
+  /** Tells a client that expects it that the limit is exceeded. The line cannot overtake unsent output. */
+  reportLimit(): void {
+    const error = this.owner.session.stateList.find((state) => state.outputLimitError !== null)?.outputLimitError;
+    if (error === undefined || this.bytes > 0 || this.closed) return;
+    const line = Buffer.from(`-${error}\r\n`);
     this.send(line, 0, line.length);
   }
 

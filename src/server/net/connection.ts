@@ -23,9 +23,9 @@
 
 import type { Socket } from 'node:net';
 import type { Peer, Session } from '../../engine/api/session.ts';
-import { ANSWERED } from '../../engine/dispatch/command-replies.ts';
+import { ANSWERED, LATER } from '../../engine/api/verdict.ts';
 import type { CommandTiming } from '../../engine/dispatch/command-timing.ts';
-import { type Dispatcher, LATER } from '../../engine/dispatch/dispatcher.ts';
+import type { Dispatcher } from '../../engine/dispatch/dispatcher.ts';
 import type { Executor } from '../../engine/dispatch/executor.ts';
 import type { PipelineReader } from '../../engine/dispatch/pipeline-reader.ts';
 import type { PushHub } from '../../engine/pubsub/push-hub.ts';
@@ -186,10 +186,10 @@ export class Connection implements Peer, OutputOwner {
    */
   private get acceptsInput(): boolean {
     if (this.ending || this.closed) return false;
-    const { isBlocked, parked, relayed } = this.session;
-    if (isBlocked) return true;
-    // the leader's replies wait for the client to read
-    if (parked) return relayed !== null && this.output.pendingBytes > 0;
+    const { session } = this;
+    if (session.isBlocked) return true;
+    // The replies of another node wait for the client to read.
+    if (session.parked) return session.isProxied && this.output.pendingBytes > 0;
     return this.isThrottled ? this.output.pendingBytes > 0 : !this.hasBacklog;
   }
 
@@ -328,7 +328,8 @@ export class Connection implements Peer, OutputOwner {
   private protocolError(): void {
     this.thread.counters[COUNTER.protocolErrors]++;
     const error = `ERR ${this.reader.error}`;
-    if (this.session.relayed?.isBusy) this.session.relayed.failLast(error);
+    const { busyState } = this.session;
+    if (busyState !== undefined) busyState.failLast(error);
     else this.thread.reply.error(error);
     this.ending = true;
   }
@@ -343,7 +344,7 @@ export class Connection implements Peer, OutputOwner {
     // it cannot leave before the script ends, and may bring SCRIPT KILL
     if (this.isLeaving) this.moveTo(STAYS);
     const isIdle = !this.isPaused && !this.hasBacklog && this.input.buf === null && output.bytes === 0;
-    if (!isIdle || session.isExecuting || this.inputEnded || session.relayed?.isBusy) return;
+    if (!isIdle || session.isExecuting || this.inputEnded || session.busyState !== undefined) return;
     const end = readNow(socket, buf);
     if (end === 0) return;
     thread.counters[COUNTER.netInputBytes] += end;
@@ -402,7 +403,7 @@ export class Connection implements Peer, OutputOwner {
   private noteOutput(): void {
     const { bytes } = this.output;
     if (bytes > OUTPUT_PAUSE_BYTES) this.draining = true;
-    if (this.draining && this.session.relayed !== null && this.acceptsInput) this.socket.resume();
+    if (this.draining && this.session.isProxied && this.acceptsInput) this.socket.resume();
     if (this.output.exceedsSoftLimit(this.session.nowMs)) this.closeOverOutput();
     if (bytes > 0 || this.input.buf !== null || this.parkedBytes > 0 || this.showsSizes) this.noteSizes();
   }
@@ -527,8 +528,7 @@ export class Connection implements Peer, OutputOwner {
 
   onOutputSent(): void {
     if (this.closed) return;
-    this.session.feed?.continue();
-    this.session.relayed?.onOutputSent();
+    for (const state of this.session.stateList) state.onOutputSent();
     this.noteOutput();
     if (this.ending) return this.endAfterOutput();
     if (this.destination !== STAYS) this.scheduleResume();
@@ -652,9 +652,9 @@ export class Connection implements Peer, OutputOwner {
     return this.output.closed;
   }
 
-  /** Output waits in the outbox, or will come from the leader. */
+  /** Output waits in the outbox, or will come from another node. */
   get owesOutput(): boolean {
-    return this.output.owedBytes > 0 || this.session.relayed?.isBusy === true;
+    return this.output.owedBytes > 0 || this.session.busyState !== undefined;
   }
 
   private closeOverInput(): void {
@@ -663,7 +663,7 @@ export class Connection implements Peer, OutputOwner {
 
   closeOverOutput(): void {
     const reason = ' closed for overcoming of output buffer limits.';
-    this.output.reportLimitToMember();
+    this.output.reportLimit();
     this.closeOverLimit(COUNTER.outputLimitDisconnections, 'Client ', reason);
   }
 

@@ -1,5 +1,21 @@
 /** Stands in the place of a client's socket where the client is this process itself: the HTTP port runs commands through it. */
-import type { ReplyTaker } from '../../features/http/command-connection.ts';
+import type { Session } from '../../engine/api/session.ts';
+
+export interface ReplyTaker {
+  /** Takes buf[start, end), which are whole replies. True: it does not need the bytes any more. False: it keeps them until `taken`. */
+  onReplies(buf: Buffer, start: number, end: number): boolean;
+  /** The server has closed the connection: no reply comes any more. */
+  onClosed(): void;
+}
+
+export interface CommandConnection {
+  readonly session: Session;
+  /** Runs the commands of buf[start, end), which are whole frames. Their replies may come at once, or later. */
+  run(buf: Buffer, start: number, end: number): void;
+  /** The taker has used `bytes` of the bytes that it kept. */
+  taken(bytes: number): void;
+  close(): void;
+}
 
 /** What a connection writes its output to. */
 export interface OutputWriter {

@@ -22,9 +22,9 @@ import type { CommandContext } from '../../engine/api/command-context.ts';
 import type { BatchEffects } from '../../engine/dispatch/batch-effects.ts';
 import { withErrors } from '../../engine/dispatch/written-replies.ts';
 import type { SharedPushes } from '../../engine/pubsub/push-listener.ts';
-import type { QuorumWaits } from '../../features/raft/data/quorum-waits.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import type { Journal } from '../../storage/journal/journal.ts';
+import { type CommitWait, JournalWait } from './commit-wait.ts';
 import type { SyncPacing } from './sync-pacing.ts';
 
 /** Where the outbox sends the output of a connection. */
@@ -51,7 +51,7 @@ export interface HeldOutput {
   /** Where the bytes began in the reply buffer, and which replies acknowledge a change (WrittenReplies). */
   start: number;
   written: Int32Array;
-  /** With Raft: the replies that show data (DataReplies). */
+  /** The notes of the ReplyLedger, if there is one. */
   places: readonly number[];
 }
 
@@ -86,8 +86,6 @@ export interface OutboxParts {
   /** Runs a function in the next event loop iteration. */
   schedule: (run: () => void) => void;
   pacing: SyncPacing;
-  /** With Raft. */
-  quorum?: QuorumWaits | null;
 }
 
 interface Staged {
@@ -115,7 +113,8 @@ export class Outbox {
   private readonly batch: BatchEffects;
   private readonly journals: readonly Journal[];
   private readonly durability: Durability;
-  private readonly quorum: QuorumWaits | null;
+  /** A feature may replace it before the first command. */
+  commitWait: CommitWait;
   private readonly staged: Staged[] = [];
   private stagedCount = 0;
   /** Staged ranges that are sent before the others: their connections have no other staged output. */
@@ -147,7 +146,7 @@ export class Outbox {
     this.batch = parts.batch;
     this.journals = parts.journals;
     this.durability = parts.durability;
-    this.quorum = parts.quorum ?? null;
+    this.commitWait = new JournalWait(parts.journals, (shard) => this.isRuled || this.durability.isAlways(shard));
     this.drainNeeded = new Uint8Array(parts.journals.length);
     this.drainTo = new Float64Array(parts.journals.length);
   }
@@ -229,7 +228,7 @@ export class Outbox {
       if (stamps === NO_STAMPS) stamps = [shard, position];
       else stamps.push(shard, position);
     }
-    if (this.quorum !== null) stamps = this.quorum.withTickets(stamps);
+    stamps = this.commitWait.withTickets(stamps);
     if (stamps !== NO_STAMPS) this.parts.pacing.noteWaiter(sink);
     else if (mayWait && !batch.wrote) this.parts.pacing.noteReader(sink);
     batch.clear();
@@ -306,7 +305,7 @@ export class Outbox {
       this.durability.syncHere();
     }
     this.waitingStaged = false;
-    this.quorum?.announceTickets();
+    this.commitWait.announceTickets();
     const busy = this.watchDrain === null ? this.drain() : this.watchDrain(this.drain);
     if (busy >= 0) this.flushAfter(busy);
     else this.sendStaged();
@@ -406,20 +405,8 @@ export class Outbox {
    * the files have all records of all shards (rule "written before the reply").
    */
   private mayLeave(wrote: boolean, stamps: number[]): boolean {
-    if (!this.durability.diskBroken()) return this.areDurable(stamps);
-    return !wrote || (this.areDurable(stamps) && !this.journals.some((journal) => journal.isRefused()));
-  }
-
-  private areDurable(stamps: number[]): boolean {
-    if (this.quorum !== null) return this.quorum.areMet(stamps);
-    for (let i = 0; i < stamps.length; i += 2) {
-      const shard = stamps[i];
-      const journal = this.journals[shard];
-      // a shard whose policy is not `always` any more needs no sync
-      const position = this.isRuled || this.durability.isAlways(shard) ? journal.durable() : journal.written();
-      if (position < stamps[i + 1]) return false;
-    }
-    return true;
+    if (!this.durability.diskBroken()) return this.commitWait.areMet(stamps);
+    return !wrote || (this.commitWait.areMet(stamps) && !this.journals.some((journal) => journal.isRefused()));
   }
 
   /** Durability rules demand `always` for some keys, also in shards with another policy. */
@@ -437,8 +424,8 @@ export class Outbox {
     this.holders.add(sink);
     this.durability.awaitDurable(this.isRuled ? stamps : NO_STAMPS);
     // the positions may have moved before the registration (rule "register, then check again")
-    if (this.areDurable(stamps) || this.durability.diskBroken()) this.scheduleRelease();
-    else if (this.quorum?.areLost(stamps)) this.scheduleRelease();
+    if (this.commitWait.areMet(stamps) || this.durability.diskBroken()) this.scheduleRelease();
+    else if (this.commitWait.areLost(stamps)) this.scheduleRelease();
   }
 
   private scheduleRelease(): void {
@@ -461,16 +448,16 @@ export class Outbox {
     this.durability.awaitDurable(stamps);
     this.releaseDurable();
     if (this.durability.diskBroken()) this.answerUnsaved();
-    if (this.quorum?.mayLose) this.answerLost(this.quorum);
+    if (this.commitWait.mayLose) this.answerLost(this.commitWait);
   };
 
-  /** With Raft: replaces the replies that wait for a region which this node no longer leads. */
-  private answerLost(quorum: QuorumWaits): void {
+  /** Replaces the replies whose commit has failed with errors. */
+  private answerLost(commitWait: CommitWait): void {
     for (const sink of this.holders) {
       for (const output of sink.heldOutputs) {
-        if (!quorum.areLost(output.stamps)) continue;
+        if (!commitWait.areLost(output.stamps)) continue;
         const before = output.bytes.length;
-        output.bytes = quorum.withoutLost(output);
+        output.bytes = commitWait.withoutLost(output);
         output.stamps = NO_STAMPS;
         sink.owedBytes += output.bytes.length - before;
       }
@@ -486,7 +473,7 @@ export class Outbox {
     for (const sink of this.holders) {
       for (const output of sink.heldOutputs) {
         if (sink.closed || this.mayLeave(output.wrote, output.stamps)) continue;
-        if (this.durability.syncFailed() && !this.areDurable(output.stamps)) {
+        if (this.durability.syncFailed() && !this.commitWait.areMet(output.stamps)) {
           sink.close();
           continue;
         }

@@ -4,8 +4,17 @@ import type { PackedSession } from '../threads/routing-messages.ts';
 
 /** All fields with plain values travel, so a new one needs no entry here. Objects belong to a thread; a neutral session needs none of them. */
 export function packSession(session: Session): PackedSession {
-  const plain = Object.entries(session).filter(([, value]) => typeof value !== 'object');
-  return { id: session.id, userNumber: session.user.number, fields: Object.fromEntries(plain) };
+  const states = Object.entries(session.states).map(([name, state]) => [name, plainFields(state)]);
+  return {
+    id: session.id,
+    userNumber: session.user.number,
+    fields: plainFields(session),
+    states: Object.fromEntries(states),
+  };
+}
+
+function plainFields(object: object): Record<string, unknown> {
+  return Object.fromEntries(Object.entries(object).filter(([, value]) => typeof value !== 'object'));
 }
 
 /** If its user was deleted meanwhile, the session is not authenticated and must be closed. */

@@ -3,7 +3,6 @@
 import type { BatchEffects } from '../../engine/dispatch/batch-effects.ts';
 import { ALL_SHARDS } from '../../engine/pubsub/event-log.ts';
 import type { SharedPushes } from '../../engine/pubsub/push-listener.ts';
-import { PUSHES } from '../../features/raft/data/data-replies.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 
 export class PendingPushes {
@@ -52,7 +51,7 @@ export class PendingPushes {
   moveTo(reply: ReplyWriter, batch: BatchEffects): void {
     const { shared, sharedStart, own, bytes, shards } = this;
     if (bytes === 0) return;
-    if (shards.size > 0) batch.replies?.addPlace(reply.pos, PUSHES, reply.pos + bytes);
+    if (shards.size > 0) batch.replies?.addPushes(reply.pos, reply.pos + bytes);
     if (shared !== null) reply.raw(shared.buf, sharedStart, sharedStart + bytes);
     else reply.raw(own!, 0, bytes);
     this.clear();

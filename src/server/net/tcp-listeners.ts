@@ -6,7 +6,6 @@ import type net from 'node:net';
 import type { SettingValue } from '../../config/settings-codec.ts';
 import type { SettingsStore } from '../../config/settings-store.ts';
 import type { SettingName } from '../../config/settings-table.ts';
-import { type ClusterPorts, portOfNode } from '../../features/cluster/cluster-ports.ts';
 import type { PortKind } from '../threads/thread-messages.ts';
 import { listenTcp } from './listener.ts';
 import { TLS_REFUSED, type TlsStore, updateTls } from './tls-store.ts';
@@ -40,11 +39,24 @@ export interface ListenFailure {
   fatal: string;
 }
 
+/** The ports of the nodes follow the main port. */
+export function portOfNode(mainPort: number, node: number): number {
+  return mainPort + 1 + node;
+}
+
+/** Lets the workers look like the nodes of a cluster, each behind a port of its own. */
+export interface NodePorts {
+  /** The number of nodes that need a port. */
+  readonly wanted: number;
+  /** Returns the worker that serves the connections of a node. */
+  workerOf(node: number): number;
+  /** `count` nodes listen behind these main ports; 0 means that there is no such port. */
+  publish(count: number, port: number, tlsPort: number): void;
+}
+
 export interface TcpListenersParts {
   settings: SettingsStore;
   tls: TlsStore;
-  /** Null: the setting is off. */
-  clusterPorts: ClusterPorts | null;
   accept: (socket: net.Socket, port: PortKind, nodePort: number) => void;
   warn: (text: string) => void;
 }
@@ -53,13 +65,24 @@ export class TcpListeners {
   private readonly parts: TcpListenersParts;
   private readonly open: Listening[] = KINDS.map(() => ({ place: { port: 0, bind: '' }, servers: [] }));
   /** Nodes that have ports. The number never falls (rule "every map stays correct"). */
-  private nodes: number;
+  private nodes = 0;
+  private ports: NodePorts | null = null;
   /** Changes run one after the other. */
   private last: Promise<unknown> = Promise.resolve();
 
   constructor(parts: TcpListenersParts) {
     this.parts = parts;
-    this.nodes = parts.clusterPorts?.wanted ?? 0;
+  }
+
+  /** It is null if the nodes have no ports. */
+  get nodePorts(): NodePorts | null {
+    return this.ports;
+  }
+
+  /** Gives the nodes ports. Call it before the first socket is opened. */
+  useNodePorts(ports: NodePorts): void {
+    this.ports = ports;
+    this.nodes = ports.wanted;
   }
 
   /**
@@ -125,15 +148,15 @@ export class TcpListeners {
 
   /** Opens the ports of new workers, then publishes the topology. */
   private async followWorkers(): Promise<void> {
-    const { clusterPorts } = this.parts;
-    if (clusterPorts === null) return;
-    while (this.nodes < clusterPorts.wanted && (await this.openNode(this.nodes))) this.nodes++;
+    const { ports } = this;
+    if (ports === null) return;
+    while (this.nodes < ports.wanted && (await this.openNode(this.nodes))) this.nodes++;
     this.publishNodes();
   }
 
   private publishNodes(): void {
     const [tcp, tls] = this.open;
-    this.parts.clusterPorts?.publish(this.nodes, tcp.place.port, tls.place.port);
+    this.ports?.publish(this.nodes, tcp.place.port, tls.place.port);
   }
 
   /** Opens all ports of a node, or none. */

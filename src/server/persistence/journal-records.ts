@@ -3,8 +3,8 @@
  * would change something else. A start is refused then. (Records of a Redis server may fail, see redis-records.ts.)
  */
 import { dirname } from 'node:path';
-import { COMMANDS } from '../../commands/command-table.ts';
-import { DONE, type Executor } from '../../engine/dispatch/executor.ts';
+import { DONE } from '../../engine/api/verdict.ts';
+import type { Executor } from '../../engine/dispatch/executor.ts';
 import {
   describeFailedRecord,
   HalfAppliedError,
@@ -37,7 +37,7 @@ export class JournalRecords {
    */
   apply(db: number, args: Args, path: string, offset: number): boolean {
     const { executor, reply } = this;
-    const command = COMMANDS.lookupOwn(args);
+    const command = executor.commands.lookupOwn(args);
     let error = routeRecord(executor, command, args, db, this.shard);
     let cause: HalfAppliedError | undefined;
     try {

@@ -3,13 +3,13 @@
 import { statSync } from 'node:fs';
 import type { Log } from '../../engine/stats/log.ts';
 import { systemClock } from '../../env/clock.ts';
-import type { ShardRange } from '../../features/raft/core/raft-types.ts';
 import { checkShares, UNSUMMED } from '../../storage/files/rdb-input.ts';
 import type { RdbLoaded } from '../../storage/files/rdb-load.ts';
 import type { ScanOrder } from '../../storage/files/recovery.ts';
 import type { ScanResult } from '../../storage/files/scan.ts';
 import { beginShardLoad } from '../../storage/shard/load-progress.ts';
 import type { ShardAccess } from '../../storage/shard/shard-access.ts';
+import type { ShardRange } from '../../storage/shard/shard-range.ts';
 import type { Supervisor } from '../threads/supervisor.ts';
 import type { RecordsRequest, ReplayRequest } from '../threads/thread-messages.ts';
 import { loaderOf, loadingWorkers } from './load-shares.ts';

@@ -2,8 +2,8 @@
  * Which worker loads which shards. The workers in service take them in turn, and keep their shares until the load ends. The owners do not
  * decide: they follow the load of commands, not the amount of data, and they may change meanwhile.
  */
-import type { LoadShare } from '../../features/replication/sync-messages.ts';
 import type { ShardAccess } from '../../storage/shard/shard-access.ts';
+import type { LoadShare } from '../threads/thread-messages.ts';
 
 /** The number of workers for a load that begins now. */
 export function loadingWorkers({ owners }: ShardAccess): number {

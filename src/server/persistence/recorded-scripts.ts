@@ -6,10 +6,11 @@
  * seed, as those servers did it. Time stands still, except for commands with a relative time to live.
  */
 
-import type { Command } from '../../commands/command-table.ts';
+import type { Command } from '../../engine/api/command.ts';
 import { type ServerContext, Session } from '../../engine/api/session.ts';
+import { DONE } from '../../engine/api/verdict.ts';
 import { AtomicBatch } from '../../engine/dispatch/atomic-batch.ts';
-import { DONE, type Executor } from '../../engine/dispatch/executor.ts';
+import type { Executor } from '../../engine/dispatch/executor.ts';
 import type { GateFacts } from '../../engine/dispatch/gate.ts';
 import { Scripts } from '../../engine/dispatch/scripts.ts';
 import { CompiledEngine, type EngineParts } from '../../engine/scripting/compiled-engine.ts';

@@ -9,9 +9,9 @@
  * expired. Skein's own journals have none (worker-replay.ts).
  */
 
-import { COMMANDS, type Command } from '../../commands/command-table.ts';
-import type { CommandTable } from '../../engine/api/command.ts';
-import { DONE, type Executor } from '../../engine/dispatch/executor.ts';
+import type { Command, CommandTable } from '../../engine/api/command.ts';
+import { DONE } from '../../engine/api/verdict.ts';
+import type { Executor } from '../../engine/dispatch/executor.ts';
 import { routeError, SEVERAL_SHARDS } from '../../engine/dispatch/shard-router.ts';
 import { systemFiles } from '../../env/files.ts';
 import type { Args } from '../../resp/args.ts';
@@ -180,7 +180,7 @@ class RecordLoad {
 }
 
 /** Returns the command of a record. Throws UnknownDataError if it cannot be loaded. */
-export function loadableCommand(path: string, offset: number, args: Args, commands = COMMANDS): Command {
+export function loadableCommand(path: string, offset: number, args: Args, commands: CommandTable): Command {
   // records have the names that clients sent: those of rename-command, or the original ones
   const command = commands.lookup(args) ?? commands.lookupOwn(args);
   if (command === null || command.isContainer)

@@ -1,6 +1,7 @@
 /** Decides when snapshots are taken and the journal is rewritten: on request, at save points, when the journal has grown. */
 
 import type { SettingsStore } from '../../config/settings-store.ts';
+import type { SaveHow } from '../../engine/api/acceptor-requests.ts';
 import type { Log } from '../../engine/stats/log.ts';
 import { SAVE } from '../../engine/stats/save-state.ts';
 import { systemFiles } from '../../env/files.ts';
@@ -10,7 +11,6 @@ import { JournalControl } from '../../storage/journal/journal-control.ts';
 import { type JournalMemory, POLICY } from '../../storage/journal/journal-memory.ts';
 import type { ShardAccess } from '../../storage/shard/shard-access.ts';
 import { LOADING_BITS, STATE } from '../../storage/shard/shared-memory.ts';
-import type { SaveHow } from '../threads/thread-messages.ts';
 import { placeOf } from './data-directory.ts';
 import { lockDataSet, unlockDataSet, WORK } from './data-set-lock.ts';
 import { baseBytes, rewriteJournals, trackRewrite, writeUnused } from './journal-rewrite.ts';
@@ -32,8 +32,8 @@ export interface SavingParts {
   saves: Float64Array;
   journal: JournalMemory;
   snapshots: Snapshots;
-  /** With Raft, a rewrite compacts the logs of the regions. */
-  raft: { compactLogs(): Promise<string | null> } | null;
+  /** Returns what a rewrite compacts in place of the journals, if a feature keeps the data. */
+  dataKeeper: () => { compact(): Promise<string | null> } | undefined;
 }
 
 export class Saving {
@@ -75,18 +75,19 @@ export class Saving {
 
   /** `answer`: null if no client asked. */
   private async rewrite(answer: ((reply: string) => void) | null): Promise<void> {
-    const { saves, snapshots, access, raft } = this.parts;
+    const { saves, snapshots, access } = this.parts;
+    const keeper = this.parts.dataKeeper();
     if (saves[SAVE.rewriteBegunMs] !== 0)
       return answer?.('-ERR Background append only file rewriting already in progress\r\n');
-    if (snapshots.running || (raft === null && lockDataSet(access.process, WORK.rewrite) !== 0)) {
+    if (snapshots.running || (keeper === undefined && lockDataSet(access.process, WORK.rewrite) !== 0)) {
       saves[SAVE.rewriteScheduled] = 1;
       return answer?.('+Background append only file rewriting scheduled\r\n');
     }
     saves[SAVE.rewriteScheduled] = 0;
-    if (raft !== null) {
+    if (keeper !== undefined) {
       await trackRewrite(this.parts, () => {
         answer?.(REWRITE_STARTED);
-        return raft.compactLogs();
+        return keeper.compact();
       });
       return;
     }

@@ -49,6 +49,8 @@ export interface SnapshotParts {
   thread: number;
   /** Number of changes by all workers. */
   changes: () => number;
+  /** Returns true while memory may lack committed data, which a saved file must not. */
+  isBehind: () => boolean;
   /** Codes of all function libraries. Called under all latches. */
   libraries: () => string[];
   aux: () => [string, string][];
@@ -114,7 +116,7 @@ export class Snapshots {
     const name = settings.path('dbfilename');
     let cut: Cut | null;
     try {
-      cut = await this.cut(() => access.raft?.isBehind !== true);
+      cut = await this.cut(() => !this.parts.isBehind());
     } catch (error) {
       if (!(error instanceof Error && 'syscall' in error)) throw error;
       saves[SAVE.begunMs] = 0;

@@ -8,9 +8,6 @@ import type { Executor } from '../../engine/dispatch/executor.ts';
 import { HalfAppliedError } from '../../engine/dispatch/record-errors.ts';
 import { systemFiles } from '../../env/files.ts';
 import type { Host } from '../../env/host.ts';
-import type { ShardRange } from '../../features/raft/core/raft-types.ts';
-import { syncLoadSteps } from '../../features/replication/replica/sync-load.ts';
-import type { LoadShare, SyncLoadRequest } from '../../features/replication/sync-messages.ts';
 import { DamageError } from '../../storage/files/damage.ts';
 import { DataSetError } from '../../storage/files/data-set.ts';
 import { isRdbFile } from '../../storage/files/rdb-file-reader.ts';
@@ -27,8 +24,9 @@ import { type ReplayHandler, replaySteps } from '../../storage/files/replay.ts';
 import { scanSteps } from '../../storage/files/scan.ts';
 import { noteLoaded } from '../../storage/shard/load-progress.ts';
 import type { ShardAccess } from '../../storage/shard/shard-access.ts';
+import type { ShardRange } from '../../storage/shard/shard-range.ts';
 import type { ShardHeader } from '../../storage/shard/shared-memory.ts';
-import type { FromWorker, RecordsRequest, ReplayRequest } from '../threads/thread-messages.ts';
+import type { FromWorker, LoadShare, RecordsRequest, ReplayRequest } from '../threads/thread-messages.ts';
 import { JournalRecords } from './journal-records.ts';
 import { LoadDelay } from './load-delay.ts';
 import { shardsOf } from './load-shares.ts';
@@ -55,11 +53,11 @@ export interface WorkerLoadParts {
 }
 
 /** Work in steps. Its return value is sent to the acceptor. */
-type Job = LoadSteps<FromWorker>;
+export type LoadJob = LoadSteps<FromWorker>;
 
 export class WorkerLoader {
   private readonly parts: WorkerLoadParts;
-  private readonly jobs: Job[] = [];
+  private readonly jobs: LoadJob[] = [];
   private readonly delay: LoadDelay;
   /** The first job waits for bytes. */
   private isWaiting = false;
@@ -89,11 +87,6 @@ export class WorkerLoader {
     this.begin(this.recordsJob(request));
   }
 
-  /** Loads the worker's shards from the snapshot of the master, then sends `sync-loaded`. */
-  loadSync(request: SyncLoadRequest): void {
-    this.begin(this.syncJob(request));
-  }
-
   /** Called when the thread's doorbell rings. */
   wake(): void {
     if (!this.isWaiting) return;
@@ -101,7 +94,8 @@ export class WorkerLoader {
     this.parts.host.soon(this.slice);
   }
 
-  private begin(job: Job): void {
+  /** Runs a job after those that have begun, and sends its result to the acceptor. */
+  begin(job: LoadJob): void {
     this.jobs.push(job);
     if (this.jobs.length === 1) this.parts.host.soon(this.slice);
   }
@@ -130,11 +124,11 @@ export class WorkerLoader {
     else this.parts.host.soon(this.slice);
   };
 
-  private *scanJob({ shard, shards, files }: ScanOrder): Job {
+  private *scanJob({ shard, shards, files }: ScanOrder): LoadJob {
     return { kind: 'scanned', result: yield* scanSteps(systemFiles, files, shard, shards) };
   }
 
-  private *recordsJob(request: RecordsRequest): Job {
+  private *recordsJob(request: RecordsRequest): LoadJob {
     const { commands, access, makeExecutor, makeScripts, send } = this.parts;
     const executor = makeExecutor();
     const progress = (bytes: number): void => noteLoaded(access.headers[0], bytes);
@@ -155,7 +149,13 @@ export class WorkerLoader {
     return { kind: 'records-loaded', loaded };
   }
 
-  private *rdbJob(path: string, nowMs: number, share: LoadShare, sumShare: SumShare, { first, end }: ShardRange): Job {
+  private *rdbJob(
+    path: string,
+    nowMs: number,
+    share: LoadShare,
+    sumShare: SumShare,
+    { first, end }: ShardRange,
+  ): LoadJob {
     const isOwn = shardsOf(share);
     const owns = (shard: number): boolean => shard >= first && shard < end && isOwn(shard);
     const header = this.parts.access.headers[share.part];
@@ -164,22 +164,13 @@ export class WorkerLoader {
     return { kind: 'rdb-loaded', loaded };
   }
 
-  private *syncJob(request: SyncLoadRequest): Job {
-    const { access } = this.parts;
-    const reader = request.share.part;
-    const ringWorker = (worker: number): void => access.ringWorker(worker);
-    const parts = this.rdbParts(shardsOf(request.share), 0, access.headers[reader]);
-    const outcome = yield* syncLoadSteps(request.source, { ...parts, ...request, reader, ringWorker });
-    yield* this.waitForDelay();
-    return { kind: 'sync-loaded', outcome };
-  }
-
   /** Waits until the delay of key-load-delay is over. */
-  private *waitForDelay(): Generator<void, void, void> {
+  *waitForDelay(): Generator<void, void, void> {
     while (this.delay.isDue) yield;
   }
 
-  private rdbParts(owns: (shard: number) => boolean, nowMs: number, header: ShardHeader): RdbLoadParts {
+  /** Returns what loads RDB data into the shards that `owns` accepts. `header` shows the progress. */
+  rdbParts(owns: (shard: number) => boolean, nowMs: number, header: ShardHeader): RdbLoadParts {
     const { spaces, latches, shardOfSlot } = this.parts.access;
     const clockMs = this.parts.host.clock.monotonicMs();
     const { hasher } = spaces[0];
@@ -202,7 +193,7 @@ export class WorkerLoader {
     };
   }
 
-  private *replayJob({ shard, files }: ReplayRequest): Job {
+  private *replayJob({ shard, files }: ReplayRequest): LoadJob {
     const executor = this.parts.makeExecutor();
     const records = new JournalRecords(executor, this.parts.access, shard);
     const header = this.parts.access.headers[shard];

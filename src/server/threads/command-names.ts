@@ -1,13 +1,12 @@
 /** The setting `rename-command`. */
 
-import { COMMANDS } from '../../commands/command-table.ts';
 import { renamedCommands } from '../../config/settings-codec-security.ts';
 import type { CommandTable } from '../../engine/api/command.ts';
 
 /** The commands by the names that clients of this server use. */
-export function commandsNamedBy(setting: string): CommandTable {
-  if (setting === '') return COMMANDS;
-  const commands = COMMANDS.copy();
+export function commandsNamedBy(all: CommandTable, setting: string): CommandTable {
+  if (setting === '') return all;
+  const commands = all.copy();
   renameCommands(commands, setting);
   return commands;
 }

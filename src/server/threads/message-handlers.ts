@@ -14,3 +14,6 @@ export function handleMessage<M extends { kind: string }>(
   const work = (handlers[message.kind as M['kind']] as (message: M) => void | Promise<void>)(message);
   if (work !== undefined) host.watch(work);
 }
+
+/** The handler of an answer for which the acceptor waits with `Supervisor.next`. */
+export function awaitedElsewhere(): void {}

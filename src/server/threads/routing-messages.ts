@@ -1,4 +1,5 @@
 /** Messages that move open connections between workers (src/server/main). */
+import type { ClientStates } from '../../engine/api/client-state.ts';
 
 /** As a destination: the acceptor chooses the worker. */
 export const ANY_WORKER = -1;
@@ -44,6 +45,8 @@ export interface PackedSession {
   readonly userNumber: number;
   /** Fields of Session. */
   readonly fields: Readonly<Record<string, unknown>>;
+  /** The fields of each ClientState. */
+  readonly states: { readonly [Name in keyof ClientStates]?: object };
 }
 
 export type RoutingToWorker =

@@ -1,10 +1,10 @@
 /** Messages between acceptor and workers, sent with postMessage: start, connections, loading, shutdown. */
 
 import type { Socket } from 'node:net';
-import type { PipeMemory } from '../../../native-free-shm/broadcast-pipe.ts';
 import type { SettingsMemory } from '../../config/settings-store.ts';
 import type { AclLogMemory } from '../../engine/acl/acl-log.ts';
 import type { UsersMemory } from '../../engine/acl/users.ts';
+import type { AcceptorRequest, Asker, CoreRequest } from '../../engine/api/acceptor-requests.ts';
 import type { PubsubMemory } from '../../engine/pubsub/pubsub-memory.ts';
 import type { ScriptStoreMemory } from '../../engine/scripting/script-store.ts';
 import type { ClientRecordsMemory } from '../../engine/stats/client-records.ts';
@@ -16,24 +16,28 @@ import type { LogLevel } from '../../engine/stats/log.ts';
 import type { ServerSamplesMemory } from '../../engine/stats/server-samples.ts';
 import type { ShardLoadsMemory } from '../../engine/stats/shard-loads.ts';
 import type { SlowLogMemory } from '../../engine/stats/slow-log.ts';
-import type { BusOrder } from '../../features/cluster/bus-orders.ts';
-import type { BusStatusMemory } from '../../features/cluster/bus-status.ts';
-import type { ImportWork, MigrationRequest } from '../../features/cluster/slot-migration/migration-messages.ts';
-import type { ShardRange } from '../../features/raft/core/raft-types.ts';
-import type { RaftRequest } from '../../features/raft/raft-requests.ts';
-import type { RegionToWorker } from '../../features/raft/region-messages.ts';
-import type { LoadShare, SyncFromWorker, SyncToWorker } from '../../features/replication/sync-messages.ts';
-import type { ReplicaOptions } from '../../storage/backlog/replica-options.ts';
-import type { ReplicaPlace } from '../../storage/backlog/replica-table.ts';
 import type { ReplicationMemory } from '../../storage/backlog/replication-memory.ts';
 import type { SumShare } from '../../storage/files/rdb-input.ts';
 import type { RdbLoaded } from '../../storage/files/rdb-load.ts';
 import type { ScanOrder } from '../../storage/files/recovery.ts';
 import type { ScanResult } from '../../storage/files/scan.ts';
 import type { JournalMemory } from '../../storage/journal/journal-memory.ts';
+import type { ShardRange } from '../../storage/shard/shard-range.ts';
 import type { SharedMemory } from '../../storage/shard/shared-memory.ts';
-import type { SlotRange } from '../../storage/shard/topology.ts';
 import type { RoutingFromWorker, RoutingToWorker } from './routing-messages.ts';
+
+// Each feature adds its shared memory and the unions of its messages to these, under its own name, by declaration merging.
+// biome-ignore-start lint/suspicious/noEmptyInterface: features add the members
+export interface FeatureMemory {}
+export interface FeatureMessagesToWorker {}
+export interface FeatureMessagesFromWorker {}
+// biome-ignore-end lint/suspicious/noEmptyInterface: features add the members
+
+export type ToWorker = CoreToWorker | FeatureMessagesToWorker[keyof FeatureMessagesToWorker];
+export type FromWorker =
+  | CoreFromWorker
+  | (AcceptorRequest & Asker)
+  | FeatureMessagesFromWorker[keyof FeatureMessagesFromWorker];
 
 /** The first message to every worker. */
 export interface ThreadStart {
@@ -67,8 +71,7 @@ export interface ThreadStart {
   tls: SharedArrayBuffer;
   /** See cluster/topology.ts. */
   topology: SharedArrayBuffer;
-  /** Null: cluster mode is off. */
-  bus: BusStatusMemory | null;
+  features: FeatureMemory;
   /** See admin/save-state.ts. */
   saves: SharedArrayBuffer;
   replication: ReplicationMemory;
@@ -101,18 +104,11 @@ export interface Identity {
   configFile: string;
 }
 
-/** Options of SHUTDOWN; `save` null: as the save points say. */
-export interface ShutdownRequest {
-  save: boolean | null;
-  now: boolean;
-  force: boolean;
-}
-
 /** What is spoken on a listening socket. */
 export type PortKind = 'tcp' | 'tls' | 'http';
 
 /** Acceptor to worker. */
-export type ToWorker =
+export type CoreToWorker =
   /** `nodePort`: see Session. */
   | { kind: 'client'; socket: Socket; port: PortKind; nodePort: number }
   /** Protected mode: tell the client why it is disconnected, after its TLS handshake. */
@@ -130,17 +126,7 @@ export type ToWorker =
   | { kind: 'quiesce' }
   /** Close subscribers whose users may not use their channels any more, then answer `subscriptions-checked`. */
   | { kind: 'check-subscriptions' }
-  /** The role may have changed: worker 0 follows the setting replicaof. */
-  | { kind: 'follow'; hasNewMaster: boolean }
-  /** Delete the keys of slots that this node has lost, or all data. Answer: `slots-dropped`. */
-  | { kind: 'drop-slots'; slots: SlotRange[] | 'all' }
-  /** Answer: `import-worked`. */
-  | { kind: 'import-work'; request: number; work: ImportWork }
-  | SyncToWorker
-  | RegionToWorker
   | RoutingToWorker
-  /** The next step in the full synchronization of the replica whose connection has the id `client`. */
-  | { kind: 'sync-step'; client: number; step: SyncStep }
   /** More workers will start. Answer: `rings-added`. */
   | { kind: 'add-rings'; rings: Rings }
   /** Has worker `to` read all messages of this one? Answer: `ring-checked`. */
@@ -154,7 +140,7 @@ export type ToWorker =
 export type SocketMessage = Extract<ToWorker, { socket: Socket }>;
 
 /** Worker to acceptor. */
-export type FromWorker =
+export type CoreFromWorker =
   | { kind: 'ready' }
   | { kind: 'scanned'; result: ScanResult }
   | { kind: 'replayed'; shard: number; commands: number }
@@ -164,18 +150,9 @@ export type FromWorker =
   | { kind: 'load-failed'; message: string }
   | { kind: 'listening' }
   | { kind: 'listen-failed'; message: string }
-  | (AcceptorRequest & { worker: number; session: number })
+  | (CoreRequest & Asker)
   | { kind: 'quiet' }
-  | { kind: 'slots-dropped' }
-  | { kind: 'region-stepped' }
-  | { kind: 'full-sync'; replica: WaitingReplica }
-  /** A replica is online, or has gone. */
-  | { kind: 'replicas-changed' }
-  | { kind: 'import-worked'; request: number; problem: string | null }
-  | SyncFromWorker
   | RoutingFromWorker
-  /** During a failover: the new master has accepted this server as its replica, or `problem` says why not. */
-  | { kind: 'handed-over'; problem: string }
   | { kind: 'subscriptions-checked' }
   | { kind: 'rings-added' }
   | { kind: 'ring-checked'; isEmpty: boolean }
@@ -189,60 +166,11 @@ export interface AcceptorLink {
   on(event: 'message', listener: (message: ToWorker) => void): unknown;
 }
 
-/** What commands ask the acceptor with `ServerControl.ask`. The client waits for the reply of the handler (src/server/main/acceptor-messages.ts). */
-export type AcceptorRequest =
-  /** DEBUG RELOAD; `loadsAof`: DEBUG LOADAOF. */
-  | { kind: 'reload'; loadsAof: boolean }
-  /** DEBUG SHUFFLE-CLIENTS. */
-  | { kind: 'shuffle-clients' }
-  | { kind: 'save'; how: SaveHow }
-  /** CONFIG SET has changed port, tls-port or bind. */
-  | { kind: 'listen' }
-  /** CONFIG SET has changed `workers`, and perhaps what `listen` follows. */
-  | { kind: 'resize' }
-  /** DEBUG MOVE-SHARD. */
-  | { kind: 'move-shard'; shard: number; to: number }
-  /** Gets a reply only if the shutdown is refused. */
-  | { kind: 'shutdown'; request: ShutdownRequest }
-  /** CLIENT PAUSE until monotonic ms `endMs`; 0 ends the pause. Gets its reply when the change is in force on all threads. */
-  | { kind: 'pause'; endMs: number; all: boolean }
-  | { kind: 'abort-shutdown' }
-  | { kind: 'slot-migration'; request: MigrationRequest }
-  | { kind: 'raft'; request: RaftRequest }
-  /** Each order gets a reply. Those of one EXEC come together. */
-  | { kind: 'cluster'; orders: BusOrder[] }
-  /** FAILOVER; null: FAILOVER ABORT. */
-  | { kind: 'failover'; order: FailoverOrder | null }
-  /** The settings replicaof or replica-read-only have changed. */
-  | { kind: 'replicate' }
-  /** ACL SETUSER: gets its reply when no client receives messages that its user may not have. */
-  | { kind: 'users-changed' };
-
-/** A replica that needs a snapshot. */
-export interface WaitingReplica extends ReplicaPlace {
-  readonly worker: number;
-  readonly options: ReplicaOptions;
+/** Worker `part` is one of `of` that load (src/server/persistence/load-shares.ts). */
+export interface LoadShare {
+  part: number;
+  of: number;
 }
-
-/** `cut`, then `file` or `pipe`. `failed` can come at any time. */
-export type SyncStep =
-  | { kind: 'cut'; id: string; offset: number; historyName: string }
-  /** The worker closes the file. */
-  | { kind: 'file'; fd: number; bytes: number }
-  | { kind: 'pipe'; pipe: PipeMemory; reader: number }
-  | { kind: 'failed'; problem: string };
-
-export interface FailoverOrder {
-  /** Replicas that may become the master: the ids of their connections, and their addresses as in the setting replicaof. */
-  readonly candidates: readonly { client: number; address: string }[];
-  /** 0: for ever. */
-  readonly timeoutMs: number;
-  /** After the timeout the first candidate becomes the master, even if it lacks changes. */
-  readonly force: boolean;
-}
-
-/** SAVE, BGSAVE, BGSAVE SCHEDULE, BGREWRITEAOF. */
-export type SaveHow = 'save' | 'bgsave' | 'schedule' | 'rewrite';
 
 /** The journal of a shard, to be replayed: files in order, each up to byte `end`. */
 export interface ReplayRequest {

@@ -1,18 +1,14 @@
 /** What CONFIG SET does beyond storing the new value. Settings that are simply read need nothing here. */
 
 import type { SettingsStore } from '../../config/settings-store.ts';
+import type { SettingName } from '../../config/settings-table.ts';
 import type { Users } from '../../engine/acl/users.ts';
 import { setHistoryRules } from '../../engine/api/history-rules.ts';
 import { SAVE } from '../../engine/stats/save-state.ts';
 import type { Host } from '../../env/host.ts';
-import { switchFeed } from '../../features/replication/feed/feed-switch.ts';
-import { hasFewReplicas } from '../../features/replication/master/good-replicas.ts';
-import { switchRole } from '../../features/replication/replica/role-switch.ts';
-import type { StreamLog } from '../../storage/backlog/stream-log.ts';
 import type { JournalControl } from '../../storage/journal/journal-control.ts';
 import { type JournalMemory, POLICY } from '../../storage/journal/journal-memory.ts';
 import type { ShardAccess } from '../../storage/shard/shard-access.ts';
-import { STATE } from '../../storage/shard/shared-memory.ts';
 import { TLS_MATERIAL } from '../net/tls-material.ts';
 import { TLS_REFUSED, type TlsStore, updateTls } from '../net/tls-store.ts';
 import { placeOf } from '../persistence/data-directory.ts';
@@ -25,6 +21,7 @@ import { underAllLatches } from '../threads/all-latches.ts';
 import { mostClients } from '../threads/open-files.ts';
 import { setDefaultPassword } from '../threads/user-settings.ts';
 import { wantedWorkers } from '../threads/worker-count.ts';
+import type { WorkerPart } from './worker-part.ts';
 
 /** A rewrite of the journal must end within 20 s. */
 const RETRY_MS = 2;
@@ -46,11 +43,9 @@ export interface SettingsTargets {
   clients: () => number;
   /** The code of all function libraries (latin1). Called under all latches. */
   libraries: () => string[];
-  stream: StreamLog;
   tls: TlsStore;
   log: (text: string) => void;
-  /** Has the acceptor make this server a replica, or a master. */
-  replicate: () => void;
+  featureParts: readonly WorkerPart[];
   /** Has the acceptor listen as the settings say. */
   listen: () => void;
 }
@@ -69,10 +64,6 @@ const EFFECTS: Readonly<Record<string, (targets: SettingsTargets) => string | nu
   'cluster-announce-tls-port': listen,
   maxclients: checkClients,
   workers: checkWorkers,
-  'raft-regions': ({ settings, journal }) =>
-    settings.flag('raft') && settings.number('raft-regions') > journal.shards
-      ? `there cannot be more regions than the ${journal.shards} shards`
-      : null,
   appendfsync: applyPolicies,
   'shard-appendfsync': applyPolicies,
   'durability-rule': ({ settings, access, journalMemory }) =>
@@ -83,20 +74,6 @@ const EFFECTS: Readonly<Record<string, (targets: SettingsTargets) => string | nu
   },
   'memory-rule': ({ settings, access }) => {
     switchMemoryRules(access, settings.text('memory-rule'));
-    return null;
-  },
-  'min-replicas-to-write': checkReplicas,
-  'min-replicas-max-lag': checkReplicas,
-  replicaof: (targets) => {
-    targets.stream.link.reset();
-    return replicate(targets);
-  },
-  'replica-read-only': replicate,
-  'replica-serve-stale-data': replicate,
-  'replica-ignore-apply-errors': replicate,
-  'feed-backlog-size': ({ settings, access, stream }) => {
-    if ((access.stateBits() & STATE.loading) !== 0) return 'the data set is being loaded';
-    underAllLatches(access, () => switchFeed(settings, access, stream));
     return null;
   },
   appendonly: switchJournal,
@@ -112,21 +89,11 @@ export function applySettings(names: readonly string[], targets: SettingsTargets
   for (const name of names) {
     const problem = EFFECTS[name]?.(targets) ?? null;
     if (problem !== null) return problem;
+    for (const { onSetting } of targets.featureParts) {
+      const error = onSetting?.[name as SettingName]?.() ?? null;
+      if (error !== null) return error;
+    }
   }
-  return null;
-}
-
-function checkReplicas({ settings, access, stream, host }: SettingsTargets): null {
-  const areFew = hasFewReplicas(settings, stream.replicas, host.clock.monotonicMs());
-  underAllLatches(access, () => access.setState(STATE.fewReplicas, areFew));
-  return null;
-}
-
-function replicate(targets: SettingsTargets): null {
-  const { settings, access, stream } = targets;
-  underAllLatches(access, () => switchRole(settings, access, stream));
-  checkReplicas(targets);
-  targets.replicate();
   return null;
 }
 

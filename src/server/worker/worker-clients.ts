@@ -5,12 +5,11 @@ import { mayKeepSubscriptions } from '../../engine/api/permission.ts';
 import { type ServerContext, Session } from '../../engine/api/session.ts';
 import type { ClientRecords } from '../../engine/stats/client-records.ts';
 import { COUNTER } from '../../engine/stats/server-counters.ts';
-import type { CommandConnection, ReplyTaker } from '../../features/http/command-connection.ts';
 import type { Args } from '../../resp/args.ts';
-import { refuseTooMany } from '../main/new-connections.ts';
 import { Connection, type ConnectionThread } from '../net/connection.ts';
-import { LocalSocket } from '../net/local-socket.ts';
+import { type CommandConnection, LocalSocket, type ReplyTaker } from '../net/local-socket.ts';
 import { packSession, unpackSession } from '../net/packed-session.ts';
+import { refuseTooMany } from '../net/refused-connections.ts';
 import {
   addressText,
   adoptSocket,
@@ -22,6 +21,7 @@ import {
 } from '../net/socket-adoption.ts';
 import type { TlsHandshakes } from '../net/tls-handshakes.ts';
 import type { MovingClient } from '../threads/routing-messages.ts';
+import type { WorkerPart } from './worker-part.ts';
 
 /** Tells a client with RESP3 to empty its cache. */
 const INVALIDATE_ALL = Buffer.from('>2\r\n$10\r\ninvalidate\r\n_\r\n');
@@ -35,8 +35,7 @@ export interface WorkerClientsParts {
   canMove: boolean;
   /** Called when a TCP connection of this worker has ended. */
   finished: () => void;
-  /** CLIENT KILL may concern the connection to the master, which is not one of these. */
-  masterKilled: () => void;
+  featureParts: readonly WorkerPart[];
 }
 
 export class WorkerClients {
@@ -134,8 +133,7 @@ export class WorkerClients {
     if (connection.isFixed) thread.counters[COUNTER.fixedConnections]--;
     session.leave();
     session.closePast();
-    session.feed?.end();
-    session.relayed?.end();
+    for (const state of session.stateList) state.close();
     const subscriptions = server.pushes.leaving(session);
     // after the first step no push is sent
     if (subscriptions.next().done !== true) server.cleanup.add(subscriptions);
@@ -155,7 +153,7 @@ export class WorkerClients {
   /** Forgets a connection that moves, and returns what its next worker needs. */
   pack(session: Session, socket: Socket, input: Uint8Array): MovingClient {
     this.connections.delete(session.id);
-    session.relayed?.end();
+    for (const state of session.stateList) state.close();
     return { handle: releaseHandle(socket), session: packSession(session), input };
   }
 
@@ -163,6 +161,7 @@ export class WorkerClients {
   unpack({ handle, session: packed, input }: MovingClient): void {
     const { server, thread, readBuffer } = this.parts;
     const session = unpackSession(server, packed);
+    for (const part of this.parts.featureParts) part.restoreClient?.(session, packed.states);
     const socket = socketOf(handle);
     this.records.takeOver(session.record, socketFd(socket));
     thread.counters[COUNTER.connectionMoves]++;
@@ -193,7 +192,7 @@ export class WorkerClients {
   /** CLIENT KILL by other workers: closes the marked connections. Called whenever this worker is rung. */
   closeKilled(): void {
     if (!this.records.takeKillWanted()) return;
-    this.parts.masterKilled();
+    for (const part of this.parts.featureParts) part.onKill?.();
     for (const connection of this.connections.values()) {
       if (this.records.killWanted(connection.session.record)) connection.close();
     }

@@ -2,6 +2,7 @@
 
 import { HalfSipHash } from '../../../native-free-shm/half-siphash.ts';
 import { AclLog } from '../../engine/acl/acl-log.ts';
+import { infoSections } from '../../engine/api/feature-declarations.ts';
 import { HotKeys } from '../../engine/api/hot-keys.ts';
 import type { ServerContext } from '../../engine/api/session.ts';
 import { SizeLogs } from '../../engine/api/size-logs.ts';
@@ -13,7 +14,6 @@ import { ServerSamples } from '../../engine/stats/server-samples.ts';
 import { ShardLoads } from '../../engine/stats/shard-loads.ts';
 import { SlotLoads } from '../../engine/stats/slot-loads.ts';
 import { SlowLog } from '../../engine/stats/slow-log.ts';
-import { BusStatus } from '../../features/cluster/bus-status.ts';
 import { lifetimeOf } from '../../storage/shard/lifetimes.ts';
 import { loadProgress } from '../../storage/shard/load-progress.ts';
 import { STATE } from '../../storage/shard/shared-memory.ts';
@@ -22,16 +22,15 @@ import type { WorkerThread } from './worker-thread.ts';
 
 export function workerContext(
   worker: WorkerThread,
-  waiting: Pick<
-    ServerContext,
-    'watches' | 'pasts' | 'blocked' | 'feedReaders' | 'users' | 'propagate' | 'raft' | 'slots' | 'usedBytes'
-  >,
+  waiting: Pick<ServerContext, 'watches' | 'pasts' | 'blocked' | 'users' | 'propagate' | 'usedBytes'>,
 ): ServerContext {
   const { start, access, durability } = worker;
   const { wallMs, steadyMs, monotonicMs } = worker.host.clock;
   const { identity, shared } = start;
   return {
-    keyMover: worker.keyMoves,
+    placement: null,
+    features: {},
+    infoSections: infoSections(worker.features, worker.settings),
     ...waiting,
     ...identity,
     settings: worker.settings,
@@ -61,7 +60,6 @@ export function workerContext(
     journals: durability.journals,
     replication: worker.replication,
     topology: openTopology(start.topology),
-    bus: start.bus && new BusStatus(start.bus),
     saves: new Float64Array(start.saves),
     scripting: worker.scripting,
     steadyMs,

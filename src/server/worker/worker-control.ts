@@ -3,14 +3,13 @@
 import { resolve } from 'node:path';
 import type { SettingsStore } from '../../config/settings-store.ts';
 import type { Users } from '../../engine/acl/users.ts';
+import { type AcceptorRequest, NO_SESSION } from '../../engine/api/acceptor-requests.ts';
 import type { ServerControl } from '../../engine/api/server-control.ts';
 import type { Session } from '../../engine/api/session.ts';
 import { ClientRecords } from '../../engine/stats/client-records.ts';
 import { Log, type LogLevel } from '../../engine/stats/log.ts';
 import { realDirectory } from '../../env/files.ts';
 import type { Host } from '../../env/host.ts';
-import type { BusOrder } from '../../features/cluster/bus-orders.ts';
-import type { StreamLog } from '../../storage/backlog/stream-log.ts';
 import { JournalControl } from '../../storage/journal/journal-control.ts';
 import type { ShardAccess } from '../../storage/shard/shard-access.ts';
 import { PROCESS } from '../../storage/shard/shared-memory.ts';
@@ -19,14 +18,12 @@ import { crashReport } from '../threads/crash-report.ts';
 import { logSink } from '../threads/log-sink.ts';
 import { RunningScripts } from '../threads/running-scripts.ts';
 import { stackOf } from '../threads/source-places.ts';
-import type { AcceptorLink, AcceptorRequest, FromWorker, ThreadStart } from '../threads/thread-messages.ts';
+import type { AcceptorLink, FromWorker, ThreadStart } from '../threads/thread-messages.ts';
 import { loadAclFile, saveAclFile, usersAsSetting } from '../threads/user-settings.ts';
 import { rewriteConfigFile } from './config-file.ts';
 import { applySettings } from './settings-effects.ts';
 import { StuckThreads } from './stuck-threads.ts';
-
-/** Nobody waits for the answer. */
-const NO_SESSION = 0;
+import type { WorkerPart } from './worker-part.ts';
 
 export class WorkerControl implements ServerControl {
   private readonly host: Host;
@@ -36,11 +33,9 @@ export class WorkerControl implements ServerControl {
   private readonly settings: SettingsStore;
   readonly stuckThreads: StuckThreads;
   private readonly users: Users;
-  private readonly stream: StreamLog;
-  readonly feed: ServerControl['feed'];
+  private readonly featureParts: readonly WorkerPart[];
   /** By session: see `ask`. */
   private readonly onErrors = new Map<number, () => void>();
-  private readonly busOrders = new Map<number, BusOrder[]>();
 
   constructor(
     host: Host,
@@ -49,8 +44,7 @@ export class WorkerControl implements ServerControl {
     access: ShardAccess,
     settings: SettingsStore,
     users: Users,
-    stream: StreamLog,
-    feed: ServerControl['feed'],
+    featureParts: readonly WorkerPart[],
   ) {
     this.host = host;
     this.start = start;
@@ -59,8 +53,7 @@ export class WorkerControl implements ServerControl {
     this.settings = settings;
     this.stuckThreads = new StuckThreads(access, settings);
     this.users = users;
-    this.stream = stream;
-    this.feed = feed;
+    this.featureParts = featureParts;
   }
 
   /** Sends a message to the acceptor. `handles`: those of sockets in the message. */
@@ -77,26 +70,16 @@ export class WorkerControl implements ServerControl {
   }
 
   ask(session: Session, request: AcceptorRequest, onError?: () => void): void {
-    // a script cannot wait for the reply
-    if (session.isExecuting && session.multi === null)
-      throw new Error(`${request.kind} needs the command flag noscript`);
-    session.park();
+    this.awaitAnswer(session, request.kind);
     if (onError !== undefined) this.onErrors.set(session.id, onError);
-    if (request.kind === 'cluster') this.busOrdersOf(session.id).push(...request.orders);
-    else this.send({ ...request, worker: this.start.worker, session: session.id });
+    this.send({ ...request, worker: this.start.worker, session: session.id });
   }
 
-  /** The CLUSTER commands of one EXEC leave in one message, so that no packet of another node comes between them. */
-  private busOrdersOf(session: number): BusOrder[] {
-    const known = this.busOrders.get(session);
-    if (known !== undefined) return known;
-    const orders: BusOrder[] = [];
-    this.busOrders.set(session, orders);
-    queueMicrotask(() => {
-      this.busOrders.delete(session);
-      this.send({ kind: 'cluster', orders, worker: this.start.worker, session });
-    });
-    return orders;
+  /** Parks a session until the acceptor has answered a request of this kind, which the caller sends. */
+  awaitAnswer(session: Session, kind: AcceptorRequest['kind']): void {
+    // a script cannot wait for the reply
+    if (session.isExecuting && session.multi === null) throw new Error(`${kind} needs the command flag noscript`);
+    session.park();
   }
 
   /** The acceptor has answered; the session may be gone. */
@@ -128,7 +111,7 @@ export class WorkerControl implements ServerControl {
   rewriteConfig(): string | null {
     const user = usersAsSetting(this.settings, this.users);
     // the master of a cluster node is in nodes.conf
-    const replicaof = this.start.bus === null ? this.settings.text('replicaof') : '';
+    const replicaof = this.settings.flag('cluster-enabled') ? '' : this.settings.text('replicaof');
     return rewriteConfigFile(this.start.identity.configFile, { ...this.settings.all(), user, replicaof });
   }
 
@@ -153,10 +136,9 @@ export class WorkerControl implements ServerControl {
       saves: new Float64Array(start.saves),
       clients: () => new ClientRecords(start.clients, -1).count(),
       libraries: () => new RunningScripts(start.scripts).libraryCodes(),
-      stream: this.stream,
+      featureParts: this.featureParts,
       tls: new TlsStore(start.tls),
       log: (text) => this.logAt('warning', text),
-      replicate: () => this.send({ kind: 'replicate', worker: start.worker, session: NO_SESSION }),
       listen: () => this.send({ kind: 'listen', worker: start.worker, session: NO_SESSION }),
     });
   }

@@ -29,13 +29,13 @@ function isIdle({
   cleanup,
   clientRecords,
   localDeadlines,
-  keyMoves,
+  featureParts,
 }: WorkerThread): boolean {
   return (
     clientRecords.countOf(start.worker) === 0 &&
     dispatcher.isIdle &&
     cleanup.isDone &&
-    keyMoves.isIdle &&
+    featureParts.every((part) => part.isIdle?.() !== false) &&
     !access.latchPriority.requested() &&
     localDeadlines.isEmpty
   );

@@ -1,20 +1,14 @@
 /** What a worker does for the acceptor: a handler for each message of `ToWorker`. */
 
 import type { Server, Socket } from 'node:net';
-import { RoundQueue } from '../../features/raft/data/round-queue.ts';
-import { REGION_STEPS } from '../../features/raft/data/worker-regions.ts';
-import { swapData } from '../../features/replication/replica/data-swap.ts';
 import { listenUnix } from '../net/listener.ts';
 import type { MessageHandlers } from '../threads/message-handlers.ts';
-import type { ToWorker } from '../threads/thread-messages.ts';
+import type { CoreToWorker, PortKind } from '../threads/thread-messages.ts';
 import { endIfIdle } from './worker-end.ts';
 import type { WorkerThread } from './worker-thread.ts';
 
-/** With Raft a stop waits this long for held output: a majority may never answer. */
-const QUORUM_PATIENCE_MS = 500;
-
-export function workerHandlers(worker: WorkerThread): MessageHandlers<ToWorker> {
-  const { host, clients, dispatcher, loader, control, durability, doorbell, http, feeds } = worker;
+export function workerHandlers(worker: WorkerThread): MessageHandlers<CoreToWorker> {
+  const { host, clients, dispatcher, loader, control, durability, doorbell, featureParts } = worker;
   let unixServer: Server | null = null;
   let stopping = false;
   /** The shutdown does not wait for output that is not durable. */
@@ -31,16 +25,23 @@ export function workerHandlers(worker: WorkerThread): MessageHandlers<ToWorker> 
       return;
     }
     clients.endAll();
-    http.close();
+    for (const part of featureParts) part.stop?.();
     doorbell.close();
     control.send({ kind: 'stopped' });
+  };
+
+  const adoptOther = (socket: Socket, kind: PortKind): void => {
+    const adopt = featureParts.map(({ ports }) => ports?.[kind]).find((one) => one !== undefined);
+    if (adopt !== undefined) return adopt(socket);
+    socket.destroy();
+    worker.countFinished();
   };
 
   return {
     client: ({ socket, port, nodePort }) => {
       if (port === 'tcp') clients.adopt(socket, '', nodePort);
       else if (port === 'tls') clients.beginTls(socket, nodePort);
-      else http.adopt(socket);
+      else adoptOther(socket, port);
     },
     'move-clients': ({ orders }) => {
       for (const { id, to } of orders) clients.move(id, to);
@@ -72,30 +73,6 @@ export function workerHandlers(worker: WorkerThread): MessageHandlers<ToWorker> 
       dispatcher.poll();
       control.send({ kind: 'quiet' });
     },
-    follow: ({ hasNewMaster }) => {
-      if (hasNewMaster) {
-        worker.blocked.endWrites();
-        worker.keyMoves.noteNewMaster();
-      }
-      worker.masterLink?.follow();
-    },
-    'apply-from': ({ port }) => {
-      worker.rounds = new RoundQueue(worker, port);
-    },
-    'region-step': async ({ step, shards }) => {
-      await REGION_STEPS[step](worker, shards);
-      control.send({ kind: 'region-stepped' });
-    },
-    'load-sync': (request) => loader.loadSync(request),
-    'swap-data': (swap) => swapData(worker, swap),
-    'drop-slots': async ({ slots }) =>
-      (await import('../../features/cluster/node/dropped-slots.ts')).dropSlots(worker, slots),
-    'import-work': async ({ request, work }) => {
-      const { doImportWork } = await import('../../features/cluster/slot-migration/import-work.ts');
-      control.send({ kind: 'import-worked', request, problem: await doImportWork(worker, work) });
-    },
-    'sync-ended': ({ failure }) => worker.masterLink!.syncEnded(failure),
-    'sync-step': ({ client, step }) => feeds.takeStep(client, step),
     'check-subscriptions': () => {
       clients.closeUnentitled();
       control.send({ kind: 'subscriptions-checked' });
@@ -110,7 +87,8 @@ export function workerHandlers(worker: WorkerThread): MessageHandlers<ToWorker> 
       hurried = hurried || now;
       if (stopping) return;
       stopping = true;
-      if (worker.access.raft !== null) host.after(QUORUM_PATIENCE_MS, () => (hurried = true));
+      for (const { stopTimeoutMs } of featureParts)
+        if (stopTimeoutMs !== undefined) host.after(stopTimeoutMs, () => (hurried = true));
       unixServer?.close();
       host.soon(finish);
     },

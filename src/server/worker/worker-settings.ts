@@ -3,7 +3,6 @@
 import { readSizeLimits } from '../../commands/server/size-limits-setting.ts';
 import { enumWord } from '../../config/settings-table.ts';
 import { eventBitsOf } from '../../engine/pubsub/key-event-records.ts';
-import { READ_MODE } from '../../features/raft/raft-memory.ts';
 import { EVENT_CLASS } from '../../storage/keyspace/key-events.ts';
 import { OUTPUT_CLASS, readConnectionLimits } from '../net/connection-limits.ts';
 import { readEvictionSettings } from './eviction-settings.ts';
@@ -32,10 +31,7 @@ export function copySettings(worker: WorkerThread): void {
   executor.memory.maxReplyBytes = Math.min(limits.output[OUTPUT_CLASS.normal].hardBytes, limits.replyBytes);
   executor.ctx.maxBulkBytes = limits.bulkBytes;
   dispatcher.ringMode = enumWord('cross-shard', settings.number('cross-shard')) === 'ring';
-  executor.ctx.keyChanges.isOn = settings.flag('raft') || mayHoldReplies(worker);
-  const { replies } = executor.batch;
-  if (replies !== null)
-    replies.standardMode = READ_MODE[enumWord('raft-reads', settings.number('raft-reads')) as keyof typeof READ_MODE];
+  executor.ctx.keyChanges.isOn = executor.batch.replies !== null || mayHoldReplies(worker);
   worker.timing.refresh();
   latency.thresholdMs = settings.number('latency-monitor-threshold');
   outbox.watchDrain = latency.thresholdMs > 0 ? (drain) => latency.time('aof-write', drain) : null;

@@ -1,6 +1,5 @@
 /** The periodic tasks of a worker. To add one, add it to the list. When a task begins, the thread holds no latch. */
 
-import { performance } from 'node:perf_hooks';
 import { COUNTER } from '../../engine/stats/server-counters.ts';
 import { ROUND_MS } from '../net/load-meter.ts';
 import { type PeriodicTask, REST_MS } from '../threads/periodic-tasks.ts';
@@ -8,10 +7,8 @@ import { ANY_WORKER } from '../threads/routing-messages.ts';
 import type { WorkerThread } from './worker-thread.ts';
 
 export function workerTasks(worker: WorkerThread): PeriodicTask[] {
-  const { settings, slowScripts, dispatcher, evictor, cleanup, pushes, clients, counters, scripting, feeds } = worker;
+  const { settings, slowScripts, dispatcher, evictor, cleanup, pushes, clients, counters, scripting } = worker;
   const { maintenance } = worker;
-  // of earlier threads with this worker's number
-  const earlierBusyMs = counters[COUNTER.busyMs];
   return [
     {
       name: 'maintain shards: expire keys, rehash tables, free memory',
@@ -51,20 +48,6 @@ export function workerTasks(worker: WorkerThread): PeriodicTask[] {
       },
     },
     {
-      name: 'measure the load of the thread, for the HTTP port',
-      get everyMs() {
-        return settings.number('http-port') === 0 ? Number.POSITIVE_INFINITY : 1000;
-      },
-      run: () => {
-        counters[COUNTER.busyMs] = earlierBusyMs + performance.eventLoopUtilization().active;
-      },
-    },
-    {
-      name: 'tell readers of the change feed that it has ended',
-      everyMs: 1000,
-      run: () => worker.server.feedReaders.continue(),
-    },
-    {
       name: 'report the load, for the routing of connections',
       everyMs: ROUND_MS,
       run: () => {
@@ -74,11 +57,6 @@ export function workerTasks(worker: WorkerThread): PeriodicTask[] {
         loadMeter.isOn =
           start.movesConnections && access.owners.inService > 1 && settings.text('connection-routing') === 'slot';
       },
-    },
-    {
-      name: 'give the connections of a node to its worker',
-      everyMs: ROUND_MS,
-      run: () => clients.moveToNodes(worker.start.worker),
     },
     {
       name: 'give the connections of a retiring worker to the others',
@@ -103,13 +81,6 @@ export function workerTasks(worker: WorkerThread): PeriodicTask[] {
       run: (nowMs) => clients.sweep(nowMs, settings.number('timeout')),
     },
     {
-      name: 'connect subscribers to members that are back',
-      everyMs: worker.server.raft === null ? Number.POSITIVE_INFINITY : 250,
-      run: () => worker.relay?.sweep(),
-    },
-    { name: 'disconnect replicas that are too slow', everyMs: 1000, run: (nowMs) => feeds.sweep(nowMs) },
-    { name: 'retry commands of the master that wait', everyMs: 100, run: () => worker.masterLink?.continue() },
-    {
       name: 'expire the own keys of a writable replica',
       get everyMs() {
         return worker.localDeadlines.isBehind ? 1 : 100;
@@ -119,6 +90,5 @@ export function workerTasks(worker: WorkerThread): PeriodicTask[] {
       },
       run: () => worker.localDeadlines.sweep(worker.executor.clockMs),
     },
-    { name: 'acknowledge to the master, notice its silence', everyMs: 1000, run: () => worker.masterLink?.sweep() },
   ];
 }

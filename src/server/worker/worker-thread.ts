@@ -7,9 +7,10 @@ import { SettingsStore } from '../../config/settings-store.ts';
 import { REDIS_VERSION } from '../../config/version.ts';
 import { clientLine } from '../../engine/api/client-line.ts';
 import type { CommandTable } from '../../engine/api/command.ts';
+import type { FeatureSet } from '../../engine/api/feature-set.ts';
 import type { Session } from '../../engine/api/session.ts';
 import { threadUsers } from '../../engine/api/thread-users.ts';
-import { createWorker, type WorkerParts } from '../../engine/dispatch/create-worker.ts';
+import { createWorker, type Engine, type WorkerParts } from '../../engine/dispatch/create-worker.ts';
 import type { Evictor } from '../../engine/dispatch/evictor.ts';
 import { unsavedError } from '../../engine/dispatch/gate.ts';
 import { PushHub } from '../../engine/pubsub/push-hub.ts';
@@ -19,16 +20,8 @@ import { ScriptStore } from '../../engine/scripting/script-store.ts';
 import { CLIENT_FLAG, ClientRecords } from '../../engine/stats/client-records.ts';
 import { LatencyEvents } from '../../engine/stats/latency-events.ts';
 import { COUNTER_NAMES } from '../../engine/stats/server-counters.ts';
-import { systemFiles } from '../../env/files.ts';
 import type { Host, Timer } from '../../env/host.ts';
 import { quickRandom32 } from '../../env/random.ts';
-import { HttpSockets } from '../../features/http/http-sockets.ts';
-import { KeyMoves } from '../../features/migrate/key-moves.ts';
-import { QuorumWaits } from '../../features/raft/data/quorum-waits.ts';
-import type { RoundQueue } from '../../features/raft/data/round-queue.ts';
-import type { CommandRelay } from '../../features/raft/proxy/command-relay.ts';
-import { ReplicaFeeds } from '../../features/replication/master/replica-feeds.ts';
-import { MasterLink } from '../../features/replication/replica/master-link.ts';
 import { Args } from '../../resp/args.ts';
 import { ReplyWriter } from '../../resp/reply-writer.ts';
 import { StreamLog } from '../../storage/backlog/stream-log.ts';
@@ -46,7 +39,7 @@ import { SyncPacing } from '../net/sync-pacing.ts';
 import { TlsHandshakes } from '../net/tls-handshakes.ts';
 import { TlsStore } from '../net/tls-store.ts';
 import { commandsNamedBy } from '../threads/command-names.ts';
-import { handleMessage } from '../threads/message-handlers.ts';
+import { handleMessage, type MessageHandlers } from '../threads/message-handlers.ts';
 import { runPeriodically } from '../threads/periodic-tasks.ts';
 import { endRest, Rest } from '../threads/rest.ts';
 import type { AcceptorLink, ThreadStart, ToWorker } from '../threads/thread-messages.ts';
@@ -60,6 +53,7 @@ import { WorkerDurability } from './worker-durability.ts';
 import { workerLoader } from './worker-loading.ts';
 import { type Maintenance, shardMaintenance } from './worker-maintenance.ts';
 import { workerHandlers } from './worker-messages.ts';
+import type { WorkerFeature, WorkerPart } from './worker-part.ts';
 import { RingEnds } from './worker-rings.ts';
 import { copySettings } from './worker-settings.ts';
 import { workerTasks } from './worker-tasks.ts';
@@ -101,26 +95,28 @@ export class WorkerThread implements ConnectionThread {
   readonly outbox: Outbox;
   readonly clients: WorkerClients;
   readonly loadMeter: LoadMeter;
-  readonly http: HttpSockets;
   readonly slowScripts: SlowScriptPoller;
   readonly replication: StreamLog;
-  readonly feeds: ReplicaFeeds;
-  /** Only worker 0 has one. */
-  readonly masterLink: MasterLink | null;
   readonly loader;
   readonly shardSteps = new ShardSteps(this);
-  readonly keyMoves: KeyMoves;
-  /** Null: Raft is off. */
-  relay: CommandRelay | null = null;
-  /** Only worker 0 has one, with Raft. */
-  rounds: RoundQueue | null = null;
-  private readonly onMessage: (message: ToWorker) => void;
+  readonly engine: Engine;
+  readonly features: readonly WorkerFeature[];
+  /** The parts of the features that are on. They are all there before the worker is ready. */
+  readonly featureParts: WorkerPart[] = [];
+  private readonly handlers: Partial<MessageHandlers<ToWorker>>;
   private deliversSoon = false;
-  /** Ends the rest of the periodic tasks. */
+  /** Wakes the periodic tasks from idle mode. */
   private wakeTasks: () => void = () => {};
 
   /** `takeMessage`: see SlowScriptPoller. */
-  constructor(host: Host, start: ThreadStart, port: AcceptorLink, takeMessage: () => ToWorker | undefined) {
+  constructor(
+    { features, commands: allCommands }: FeatureSet<WorkerFeature>,
+    host: Host,
+    start: ThreadStart,
+    port: AcceptorLink,
+    takeMessage: () => ToWorker | undefined,
+  ) {
+    this.features = features;
     this.host = host;
     this.start = start;
     const { wallMs, steadyMs, monotonicMs } = host.clock;
@@ -131,7 +127,7 @@ export class WorkerThread implements ConnectionThread {
     this.doorbell = access.doorbells[thread];
     this.rings = new RingEnds(worker, access, start.rings);
     const settings = (this.settings = new SettingsStore(start.settings));
-    const commands = (this.commands = commandsNamedBy(settings.text('rename-command')));
+    const commands = (this.commands = commandsNamedBy(allCommands, settings.text('rename-command')));
     this.allCounters = new Counters(start.counters, COUNTER_NAMES, shared.mostWorkers + 1);
     this.counters = this.allCounters.own(worker);
     this.latency = new LatencyMonitor(new LatencyEvents(start.latencyEvents), host.clock);
@@ -140,10 +136,7 @@ export class WorkerThread implements ConnectionThread {
     ));
     const users = threadUsers(start.users, commands, settings, access);
     this.replication = new StreamLog(start.replication, (to) => access.ringWorker(to));
-    const control = (this.control = new WorkerControl(
-      ...([host, start, port, access, settings, users, this.replication] as const),
-      (session, options, wish) => this.feeds.begin(session, options, wish),
-    ));
+    const control = (this.control = new WorkerControl(host, start, port, access, settings, users, this.featureParts));
     this.clientRecords = new ClientRecords(start.clients, worker);
     this.clientMemory = new ClientMemory(this.clientRecords, (record, id) => this.clients.evict(record, id));
     const store = new ScriptStore(start.scripts);
@@ -153,7 +146,6 @@ export class WorkerThread implements ConnectionThread {
       (text) => control.logAt('warning', text),
     );
     this.pushes = this.makePushHub();
-    this.keyMoves = new KeyMoves(this);
     this.parts = {
       ...{ commands, shared, access, journals: durability.journals, counters: this.counters },
       ...{
@@ -181,9 +173,8 @@ export class WorkerThread implements ConnectionThread {
       makeContext: (waiting) => workerContext(this, waiting),
       running: access.heartbeats.taskWord(thread),
     };
-    const { executor, pipeline, blocked, server, timing, dispatcher, evictor, localDeadlines } = createWorker(
-      this.parts,
-    );
+    this.engine = createWorker(this.parts);
+    const { executor, pipeline, blocked, server, timing, dispatcher, evictor, localDeadlines } = this.engine;
     this.executor = executor;
     this.pipeline = pipeline;
     this.blocked = blocked;
@@ -197,10 +188,8 @@ export class WorkerThread implements ConnectionThread {
       ...{ reply: this.reply, batch: executor.batch, ctx: executor.ctx, journals: durability.journals, durability },
       unsaved: () => this.unsaved(),
       schedule: host.soon,
-      quorum: this.makeQuorumWaits(),
       pacing: new SyncPacing({ connections: () => this.clients.count, syncsAlone: () => durability.syncsAlone() }),
     });
-    const finished = (): void => void Atomics.add(access.process, PROCESS.finished + thread, 1);
     this.loadMeter = new LoadMeter(this.counters);
     this.clients = new WorkerClients({
       canMove: start.movesConnections,
@@ -211,38 +200,40 @@ export class WorkerThread implements ConnectionThread {
         ...{ host, settings, store: new TlsStore(start.tls) },
         log: (text) => control.logAt('warning', text),
       }),
-      finished,
-      masterKilled: () => this.masterLink?.closeIfKilled(),
+      finished: () => this.countFinished(),
+      featureParts: this.featureParts,
     });
-    this.http = new HttpSockets({ server, finished, open: (socket, taker) => this.clients.open(socket, taker) });
-    host.atExit(() => this.http.close());
-    this.feeds = new ReplicaFeeds({
-      ...{ host, files: systemFiles, log: this.replication, worker, limits: this.limits, settings, control },
-      ...{ durability, ctx: executor.ctx, counters: this.counters },
-    });
-    this.masterLink = worker === 0 ? new MasterLink(this) : null;
     this.slowScripts = new SlowScriptPoller({
       ...{ host, store, scripts: dispatcher.scripts, clients: this.clients, outbox: this.outbox, takeMessage, thread },
       log: (text) => control.logAt('warning', text),
       onMessage: (message) => this.onMessage(message),
     });
     this.loader = workerLoader(this, engineParts);
-    const handlers = workerHandlers(this);
-    this.onMessage = (message) => handleMessage(handlers, message, host);
+    this.handlers = workerHandlers(this);
     settings.onChange(() => copySettings(this));
   }
 
-  /** Starts to serve. */
-  run(port: AcceptorLink): void {
+  private readonly onMessage = (message: ToWorker): void =>
+    handleMessage(this.handlers as MessageHandlers<ToWorker>, message, this.host);
+
+  /** Starts the features, then begins to serve and tells the acceptor. */
+  async run(port: AcceptorLink): Promise<void> {
+    const { host, access, start } = this;
+    for (const feature of this.features) {
+      if (feature.worker === undefined || !feature.isOn(this.settings)) continue;
+      const part = await feature.worker(this);
+      this.featureParts.push(part);
+      Object.assign(this.handlers, part.messages);
+    }
     port.on('message', (message: ToWorker) => {
       this.slowScripts.handleLater();
       this.onMessage(message);
     });
-    this.doorbell.listen(this.host.guard(() => this.onRing(), false));
-    const rest = new Rest(this.host, this.access, this.start.thread, this.allCounters);
+    this.doorbell.listen(host.guard(() => this.onRing(), false));
+    const rest = new Rest(host, access, start.thread, this.allCounters);
     this.wakeTasks = runPeriodically(
-      this.host,
-      workerTasks(this),
+      host,
+      [...workerTasks(this), ...this.featureParts.flatMap(({ tasks = [] }) => tasks)],
       () => {
         this.access.mustHoldNothing();
         return this.beat();
@@ -250,26 +241,13 @@ export class WorkerThread implements ConnectionThread {
       (steadyMs) => rest.begins(steadyMs),
     );
     this.scripting.prepareEngine();
-    if (this.settings.number('http-port') !== 0) void this.http.load();
-    Promise.all([receiveSockets(this.start.sockets, this.onMessage), this.loadRelay()]).then(() =>
-      this.control.send({ kind: 'ready' }),
-    );
+    await receiveSockets(start.sockets, this.onMessage);
+    this.control.send({ kind: 'ready' });
   }
 
-  private async loadRelay(): Promise<void> {
-    if (this.server.raft !== null)
-      this.relay = new (await import('../../features/raft/proxy/command-relay.ts')).CommandRelay(this);
-  }
-
-  private makeQuorumWaits(): QuorumWaits | null {
-    const { raft } = this.access;
-    const { journals, control } = this.durability;
-    if (raft === null) return null;
-    return new QuorumWaits({
-      ...{ raft, journals, batch: this.executor.batch, steadyMs: this.host.clock.steadyMs },
-      ringRaftThread: () => control.ringJournalThread(),
-      countError: (line) => this.server.errorStats.count(line, 1, line.length),
-    });
+  /** Tells the acceptor that a connection which it has given to this worker has ended. */
+  countFinished(): void {
+    Atomics.add(this.access.process, PROCESS.finished + this.start.thread, 1);
   }
 
   private makePushHub(): PushHub {
@@ -358,14 +336,10 @@ export class WorkerThread implements ConnectionThread {
     this.beat();
     this.wakeTasks();
     this.outbox.release();
-    this.relay?.noteChanges();
     this.clients.closeKilled();
-    this.feeds.continue();
-    this.masterLink?.continue();
+    for (const part of this.featureParts) part.onWake?.();
     this.loader.wake();
-    this.rounds?.continue();
     this.blocked.checkJournals();
-    this.server.feedReaders.continue();
     this.cleanup.work();
     this.shardSteps.continue();
     const more = this.dispatcher.poll();

@@ -9,8 +9,6 @@ import { Latch } from '../../../native-free-shm/latch.ts';
 import { LatchPriority } from '../../../native-free-shm/latch-priority.ts';
 import { heldByMe } from '../../../native-free-shm/latch-watch.ts';
 import { SnapshotMemoryGauge } from '../../../native-free-shm/snapshot-memory-gauge.ts';
-import { SlotTable } from '../../features/cluster/redirects/slot-table.ts';
-import { RaftWords } from '../../features/raft/raft-memory.ts';
 import { KeyUsage } from '../keyspace/key-usage.ts';
 import { Keyspace } from '../keyspace/keyspace.ts';
 import { SizeLimits } from '../types/size-limits.ts';
@@ -38,10 +36,6 @@ export class ShardAccess {
   /** The shard of each hash slot. */
   readonly shardOfSlot: Uint8Array;
   readonly owners: ShardOwners;
-  /** Null: Raft is off. */
-  readonly raft: RaftWords | null;
-  /** Null: cluster mode is off. */
-  readonly slotTable: SlotTable | null;
   /** By shard: old bytes that a snapshot needs. */
   readonly snapshots: readonly CopyOnWriteStore[];
   /** By shard: for OBJECT VERSION and the snapshots of connections. */
@@ -82,13 +76,11 @@ export class ShardAccess {
           hasher,
           this.limits,
           this.usage,
-          shared.slotTable !== null,
+          shared.hasSlotIndex,
         ),
     );
     this.shardOfSlot = new Uint8Array(shared.slots);
     this.owners = new ShardOwners(shared.owners);
-    this.raft = shared.raft === null ? null : new RaftWords(shared.raft);
-    this.slotTable = shared.slotTable === null ? null : new SlotTable(shared);
     this.snapshotMemory = new SnapshotMemoryGauge(this.process, PROCESS.snapshotMemory, () => {
       return (Atomics.or(this.process, PROCESS.state, STATE.snapshotFull) & STATE.snapshotFull) === 0;
     });

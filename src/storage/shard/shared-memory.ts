@@ -17,12 +17,9 @@ import { type CopyOnWriteMemory, createCopyOnWriteMemory } from '../../../native
 import { DOORBELL_WORDS } from '../../../native-free-shm/doorbell.ts';
 import { HEARTBEAT_WORDS } from '../../../native-free-shm/heartbeats.ts';
 import { LATCH_PRIORITY_WORDS } from '../../../native-free-shm/latch-priority.ts';
-import { sparseBytes } from '../../../native-free-shm/shared-bytes.ts';
 import { SNAPSHOT_GAUGE_WORDS } from '../../../native-free-shm/snapshot-memory-gauge.ts';
-import { createRaftMemory, type RaftMemory } from '../../features/raft/raft-memory.ts';
 import { rootsBytes } from '../keyspace/keyspace.ts';
-import { createSlotMap, SLOTS } from '../keyspace/slot.ts';
-import { HIDDEN_SLOTS_BYTES } from './hidden-slots.ts';
+import { createSlotMap } from '../keyspace/slot.ts';
 import { createInterestMemory, type InterestMemory } from './interest-memory.ts';
 import { createShardOwners } from './shard-owners.ts';
 import { createVersionMemory } from './shard-versions.ts';
@@ -224,15 +221,11 @@ export interface SharedMemory {
   owners: SharedArrayBuffer;
   /** Versions of keys (shard-versions.ts). */
   versions: SharedArrayBuffer;
-  /** Null: Raft is off. */
-  raft: RaftMemory | null;
-  /** See slot-table.ts. Null: cluster mode is off. */
-  slotTable: { layout: SharedArrayBuffer; holds: SharedArrayBuffer; hidden: SharedArrayBuffer } | null;
+  /** True if each shard has a second index of its keys, by hash slot. */
+  hasSlotIndex: boolean;
 }
 
 const GIB = 2 ** 30;
-/** Enough for a node per slot, with the longest names. */
-const SLOT_LAYOUT_BYTES = 16 * 2 ** 20;
 
 /** Address space of a shard's arena on a machine with `memoryBytes` of memory: one shard may hold almost all data. */
 export function arenaRoom(memoryBytes: number): number {
@@ -253,8 +246,7 @@ export interface SharedMemoryOptions {
   isStriped?: boolean;
   /** Address space of one shard's arena in bytes. */
   arenaBytes: number;
-  hasRaft?: boolean;
-  isCluster?: boolean;
+  hasSlotIndex?: boolean;
   hashKey: [number, number];
 }
 
@@ -264,14 +256,13 @@ export function createSharedMemory(options: SharedMemoryOptions): SharedMemory {
   for (let i = 0; i < options.shards; i++) {
     shards.push({
       header: new SharedArrayBuffer(SHARD_INT_WORDS * 4 + (SHARD_F64.firstLifetime + options.databases) * 8),
-      roots: new SharedArrayBuffer(rootsBytes(options.rootCount ?? options.databases, options.isCluster)),
+      roots: new SharedArrayBuffer(rootsBytes(options.rootCount ?? options.databases, options.hasSlotIndex)),
       arena: createArenaMemory(options.arenaBytes),
       interest: createInterestMemory(options.databases),
       snapshot: createCopyOnWriteMemory(Math.ceil(options.arenaBytes / 2)),
     });
   }
   const process = new SharedArrayBuffer(PROCESS_WORDS * 4);
-  if (options.hasRaft) new Int32Array(process)[PROCESS.state] = STATE.raft;
   return {
     process,
     shards,
@@ -281,14 +272,7 @@ export function createSharedMemory(options: SharedMemoryOptions): SharedMemory {
     versions: createVersionMemory(options.shards),
     slots: createSlotMap(options.shards, options.isStriped),
     owners: createShardOwners(options.shards, options.workers),
-    raft: options.hasRaft ? createRaftMemory(options.shards) : null,
-    slotTable: options.isCluster
-      ? {
-          layout: sparseBytes(SLOT_LAYOUT_BYTES),
-          holds: new SharedArrayBuffer((2 + SLOTS) * 4),
-          hidden: new SharedArrayBuffer(HIDDEN_SLOTS_BYTES),
-        }
-      : null,
+    hasSlotIndex: options.hasSlotIndex === true,
   };
 }
 

@@ -5,8 +5,10 @@ import { totalmem } from 'node:os';
 import { basename, dirname, join, resolve } from 'node:path';
 import { raftFolder } from '../../config/settings-raft.ts';
 import { OPEN, realDirectory, systemFiles } from '../../env/files.ts';
+import { COMMANDS } from '../../features/list.ts';
 import { checkNodeFolder } from '../../features/raft/store/folder-check.ts';
 import { IDENTITY_FILE } from '../../features/raft/store/node-identity.ts';
+import type { Args } from '../../resp/args.ts';
 import { claimFolder } from '../../server/persistence/folder-claim.ts';
 import { loadableCommand } from '../../server/persistence/redis-records.ts';
 import { DamageError } from '../../storage/files/damage.ts';
@@ -60,7 +62,10 @@ export function runCheck(args: readonly string[]): number {
     process.stderr.write(USAGE);
     return 1;
   }
-  const validators = { record: loadableCommand, value: valueValidator() };
+  const validators = {
+    record: (path: string, offset: number, args: Args) => loadableCommand(path, offset, args, COMMANDS),
+    value: valueValidator(),
+  };
   let allValid = true;
   for (const path of options.paths) {
     try {

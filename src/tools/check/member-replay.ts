@@ -12,7 +12,6 @@ import { HalfAppliedError } from '../../engine/dispatch/record-errors.ts';
 import { systemClock } from '../../env/clock.ts';
 import { OPEN, systemFiles } from '../../env/files.ts';
 import { randomHex } from '../../env/random.ts';
-import type { ShardRange } from '../../features/raft/core/raft-types.ts';
 import { RoundApplier } from '../../features/raft/data/round-applier.ts';
 import { isRegionFilled, restoreLog } from '../../features/raft/driver/restore-log.ts';
 import { shardsOfRegion } from '../../features/raft/region-layout.ts';
@@ -27,6 +26,7 @@ import {
   writeIdentity,
 } from '../../features/raft/store/node-identity.ts';
 import { blockingDisk } from '../../features/raft/store/store-disk.ts';
+import type { ShardRange } from '../../storage/shard/shard-range.ts';
 import { OfflineData } from './offline-data.ts';
 import { type Replayed, ReplayRefusedError, replayByTrial, type Trial } from './trial-replay.ts';
 

@@ -2,7 +2,6 @@
 import { totalmem } from 'node:os';
 import { dirname } from 'node:path';
 import { HalfSipHash } from '../../../native-free-shm/half-siphash.ts';
-import { COMMANDS } from '../../commands/command-table.ts';
 import { CommandContext } from '../../engine/api/command-context.ts';
 import { Executor } from '../../engine/dispatch/executor.ts';
 import { MemoryBudget } from '../../engine/dispatch/memory-budget.ts';
@@ -13,7 +12,7 @@ import { COUNTER_NAMES } from '../../engine/stats/server-counters.ts';
 import { systemClock } from '../../env/clock.ts';
 import { systemFiles } from '../../env/files.ts';
 import { random32 } from '../../env/random.ts';
-import type { ShardRange } from '../../features/raft/core/raft-types.ts';
+import { COMMANDS } from '../../features/list.ts';
 import { Args } from '../../resp/args.ts';
 import { ReplyWriter } from '../../resp/reply-writer.ts';
 import type { Sharding } from '../../storage/files/data-set.ts';
@@ -22,6 +21,7 @@ import { rdbLoadSteps } from '../../storage/files/rdb-load.ts';
 import { RdbOutput } from '../../storage/files/rdb-output.ts';
 import { SnapshotWriter } from '../../storage/files/snapshot-writer.ts';
 import { ShardAccess } from '../../storage/shard/shard-access.ts';
+import type { ShardRange } from '../../storage/shard/shard-range.ts';
 import { arenaRoom, createSharedMemory, FIRST_WORKER } from '../../storage/shard/shared-memory.ts';
 
 /** No other thread waits for a latch, so a snapshot need not pause. */

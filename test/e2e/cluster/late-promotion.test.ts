@@ -43,7 +43,7 @@ test('a replica that takes over during a load holds the redirected clients, and 
 test('a replica without the data of its group reports an unlimited age', () => {
   const settingsMemory = SettingsStore.create(new Map());
   const settings = new SettingsStore(settingsMemory);
-  const memory = createProcessMemory(settings, settingsMemory, 1, { shards: 1 }, 0, 1 << 26);
+  const memory = createProcessMemory(settings, settingsMemory, 1, { shards: 1 }, 0, 1 << 26, []);
   const stream = new StreamLog(memory.replication, () => {});
   const watch = new LocalWatch(memory, settings, () => {});
   const inGroup = (groupId: string, ...ids: string[]) => ids.map((id) => ({ id, groupId }) as NodeRecord);

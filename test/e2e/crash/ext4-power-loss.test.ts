@@ -111,9 +111,9 @@ describe.skipIf(!disks || serverUnderTest().kind === 'stock')(`loss of power on 
     [
       'a reply that leaves before the sync',
       {
-        file: 'src/server/net/outbox.ts',
-        text: 'private areDurable(stamps: number[]): boolean {',
-        replacement: 'private areDurable(stamps: number[]): boolean { if (stamps) return true;',
+        file: 'src/server/net/commit-wait.ts',
+        text: 'for (let i = 0; i < stamps.length; i += 2) {',
+        replacement: 'for (let i = 0; i < stamps.length; i += 2) { if (stamps) return true;',
       },
     ],
     ['syncs that do nothing', { file: 'src/env/files.ts', text: 'fs.fdatasyncSync(fd);', replacement: '' }],

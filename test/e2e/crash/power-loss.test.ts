@@ -144,9 +144,9 @@ describeSkein(`loss of power (seed ${SEED})`, () => {
     [
       'a reply that leaves before the sync',
       {
-        file: 'src/server/net/outbox.ts',
-        text: 'private areDurable(stamps: number[]): boolean {',
-        replacement: 'private areDurable(stamps: number[]): boolean { if (stamps) return true;',
+        file: 'src/server/net/commit-wait.ts',
+        text: 'for (let i = 0; i < stamps.length; i += 2) {',
+        replacement: 'for (let i = 0; i < stamps.length; i += 2) { if (stamps) return true;',
       },
       { appendfsync: 'always' },
     ],

@@ -1,7 +1,8 @@
 /** Command lines made of the command table, in which one argument has a value that is out of the ordinary. */
 
-import { COMMANDS, type Command } from '../../../src/commands/command-table.ts';
+import type { Command } from '../../../src/engine/api/command.ts';
 import type { CommandDocArgument } from '../../../src/engine/api/spec.ts';
+import { COMMANDS } from '../../../src/features/list.ts';
 
 const VALUES = ['-9223372036854775808', '-1', '0', '9007199254740993', '9223372036854775807', '9223372036854775808'];
 

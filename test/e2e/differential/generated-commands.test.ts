@@ -1,6 +1,6 @@
 /** Every command on data occurs in the random commands that are compared with stock Redis, or stands here with a reason. */
 import { expect, test } from 'vitest';
-import { COMMANDS } from '../../../src/commands/command-table.ts';
+import { COMMANDS } from '../../../src/features/list.ts';
 import { isNewerThanStock } from '../../compat/newer-commands.ts';
 import { COMMANDS_OF_RUNS } from './command-arbitraries.ts';
 import { SORTS } from './sort-arbitraries.ts';

@@ -3,7 +3,7 @@
  * be stock's. A double, which is what numbers are here, holds 53 bits.
  */
 import { afterAll, expect, test } from 'vitest';
-import { COMMANDS } from '../../../src/commands/command-table.ts';
+import { COMMANDS } from '../../../src/features/list.ts';
 import { isNewerThanStock } from '../../compat/newer-commands.ts';
 import { describeWith } from '../../support/describe-with.ts';
 import { STOCK } from '../../support/server-command.ts';

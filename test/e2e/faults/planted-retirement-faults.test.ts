@@ -14,9 +14,9 @@ const HELD_BACK: Plant[] = [
   },
   {
     file: 'src/server/worker/worker-thread.ts',
-    text: 'handleMessage(handlers, message, host);',
-    replacement: `message.kind === 'client' && settings.number('hz') === 11
-      ? (control.log('held back'), setTimeout(this.onMessage, 200, message)) : handleMessage(handlers, message, host);`,
+    text: 'handleMessage(this.handlers as MessageHandlers<ToWorker>, message, this.host);',
+    replacement: `message.kind === 'client' && this.settings.number('hz') === 11
+      ? (this.control.log('held back'), setTimeout(this.onMessage, 200, message)) : handleMessage(this.handlers as MessageHandlers<ToWorker>, message, this.host);`,
   },
 ];
 const FAULTS: Plant[] = [

@@ -17,7 +17,7 @@ const ROUND_MS = 20_000;
 const SCRIPTS = 'src/engine/dispatch/scripts.ts';
 const TAKE_BACK = 'this.logs[shard].undo();\n      ctx.spaces[shard].roots.set(this.oldRoots[shard]);';
 const BEFORE_A_CALL =
-  'const command = (known as Command | null | undefined) ?? this.executor.commands.lookup(args);\n    const refusal = this.refuse(command, args) ?? this.refuseBySlot(command!, args);';
+  'const command = (known as Command | null | undefined) ?? this.executor.commands.lookup(args);\n    const refusal = this.refuse(command, args) ?? this.refuseByPlacement(command!, args);';
 
 /** Between two commands of a script some time passes. */
 const SLOW: Plant = { file: SCRIPTS, text: BEFORE_A_CALL, replacement: `${busy(60)} ${BEFORE_A_CALL}` };

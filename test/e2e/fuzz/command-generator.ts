@@ -1,7 +1,8 @@
 /** Makes command lines from the argument descriptions of the command table, so a new command is fuzzed without an edit here. */
 
-import { COMMANDS, type Command } from '../../../src/commands/command-table.ts';
+import type { Command } from '../../../src/engine/api/command.ts';
 import type { CommandDocArgument } from '../../../src/engine/api/spec.ts';
+import { COMMANDS } from '../../../src/features/list.ts';
 import { PAYLOAD_TAIL_BYTES } from '../../../src/storage/keyspace/rdb-payload.ts';
 import { RdbWriter } from '../../../src/storage/types/rdb-writer.ts';
 import type { SeededChoice } from '../differential/seeded-choice.ts';

@@ -1,6 +1,6 @@
 /** A command that only ever gets errors is not fuzzed. If a new one fails here, give its arguments values in argument-values.ts. */
 import { expect, test } from 'vitest';
-import { COMMANDS } from '../../../src/commands/command-table.ts';
+import { COMMANDS } from '../../../src/features/list.ts';
 import { seedOf } from '../../support/property-seed.ts';
 import { decodeReply } from '../../support/reply-reader.ts';
 import { InProcess } from '../../unit/commands/in-process.ts';

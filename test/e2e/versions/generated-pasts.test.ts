@@ -6,8 +6,8 @@
  */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { COMMANDS } from '../../../src/commands/command-table.ts';
 import { FLAG } from '../../../src/engine/api/spec.ts';
+import { COMMANDS } from '../../../src/features/list.ts';
 import { Args } from '../../../src/resp/args.ts';
 import { seedOf } from '../../support/property-seed.ts';
 import { dice } from '../checkers/concurrent-clients.ts';

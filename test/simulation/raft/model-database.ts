@@ -1,7 +1,8 @@
 /** A database in maps that executes first and holds its replies, as the server does. It also checks that the driver keeps its side of the contract. */
-import type { Round, ShardRange } from '../../../src/features/raft/core/raft-types.ts';
+import type { Round } from '../../../src/features/raft/core/raft-types.ts';
 import type { ApplyFailure, Done, RegionData, RegionStatus } from '../../../src/features/raft/region-ports.ts';
 import { errorOf } from '../../../src/features/raft/store/store-disk.ts';
+import type { ShardRange } from '../../../src/storage/shard/shard-range.ts';
 import { ModelDisk } from './model-disk.ts';
 import type { SimulatedProcess } from './simulated-process.ts';
 import {

@@ -1,15 +1,16 @@
 /** The product's commands, sessions, gate, keyspace, journals and outbox, as one worker without sockets. */
 import { giveBackPages } from '../../../native-free-shm/shared-bytes.ts';
 import type { Session } from '../../../src/engine/api/session.ts';
-import { ANSWERED } from '../../../src/engine/dispatch/command-replies.ts';
-import type { ShardRange } from '../../../src/features/raft/core/raft-types.ts';
+import { ANSWERED } from '../../../src/engine/api/verdict.ts';
 import { QuorumWaits } from '../../../src/features/raft/data/quorum-waits.ts';
+import { raftClient } from '../../../src/features/raft/raft-client.ts';
 import { MODE, READ_MODE, STATUS } from '../../../src/features/raft/raft-memory.ts';
 import type { RegionData } from '../../../src/features/raft/region-ports.ts';
 import { Args } from '../../../src/resp/args.ts';
 import { RequestReader } from '../../../src/resp/request-reader.ts';
 import { Outbox, type OutputSink } from '../../../src/server/net/outbox.ts';
 import { SyncPacing } from '../../../src/server/net/sync-pacing.ts';
+import type { ShardRange } from '../../../src/storage/shard/shard-range.ts';
 import { DataRig } from '../../unit/features/raft/data-rig.ts';
 import { RealDisk } from './real-disk.ts';
 import { RealRegion } from './real-region.ts';
@@ -63,8 +64,8 @@ class RealDatabase implements Database {
       unsaved: () => Buffer.from('-MISCONF\r\n'),
       schedule: (run) => process.defer(run),
       pacing: new SyncPacing({ connections: () => 1, syncsAlone: () => false }),
-      quorum: new QuorumWaits({ raft, batch, journals, steadyMs, ringRaftThread, countError() {} }),
     });
+    this.outbox.commitWait = new QuorumWaits({ raft, batch, journals, steadyMs, ringRaftThread, countError() {} });
   }
 
   open(region: number, shards: ShardRange): RegionData {
@@ -130,7 +131,7 @@ class RealDatabase implements Database {
 
 function chooseReadMode(session: Session, request: Request): void {
   const mode = request.kind === 'get' ? request.mode : 'index';
-  session.readMode = READ_MODE[typeof mode === 'object' ? 'after' : mode];
-  session.staleMs = STALE_MS;
-  if (typeof mode === 'object') session.afterToken = `${mode.region}:${mode.index}`;
+  raftClient(session).readMode = READ_MODE[typeof mode === 'object' ? 'after' : mode];
+  raftClient(session).staleMs = STALE_MS;
+  if (typeof mode === 'object') raftClient(session).afterToken = `${mode.region}:${mode.index}`;
 }

@@ -3,7 +3,7 @@
  * region-tasks.ts); here virtual delays do.
  */
 
-import type { Round, ShardRange } from '../../../src/features/raft/core/raft-types.ts';
+import type { Round } from '../../../src/features/raft/core/raft-types.ts';
 import { MODE, type RegionWords, STATUS, TICKET } from '../../../src/features/raft/raft-memory.ts';
 import type { ApplyFailure, Done, RegionData, RegionStatus } from '../../../src/features/raft/region-ports.ts';
 import { RoundCutter } from '../../../src/features/raft/round-cutter.ts';
@@ -12,6 +12,7 @@ import type { Outbox } from '../../../src/server/net/outbox.ts';
 import { rdbLoadSteps } from '../../../src/storage/files/rdb-load.ts';
 import { RdbOutput } from '../../../src/storage/files/rdb-output.ts';
 import { SnapshotWriter } from '../../../src/storage/files/snapshot-writer.ts';
+import type { ShardRange } from '../../../src/storage/shard/shard-range.ts';
 import type { DataRig } from '../../unit/features/raft/data-rig.ts';
 import { MemoryFiles } from '../../unit/storage/journal/memory-files.ts';
 import type { SimulatedProcess } from './simulated-process.ts';

@@ -1,9 +1,10 @@
 /** One life of a node: the product's `Regions` on a clock of its own, from the start to the crash. */
 
-import type { NodeId, Round, ShardRange } from '../../../src/features/raft/core/raft-types.ts';
+import type { NodeId, Round } from '../../../src/features/raft/core/raft-types.ts';
 import type { ApplyFailure, RegionHost, RegionLimits, RegionPorts } from '../../../src/features/raft/region-ports.ts';
 import { Regions } from '../../../src/features/raft/regions.ts';
 import { BadRecordError } from '../../../src/storage/files/damage.ts';
+import type { ShardRange } from '../../../src/storage/shard/shard-range.ts';
 import type { SimulatedGroup } from './simulated-group.ts';
 import { type Database, type Disk, SHARDS, TIMING } from './simulation-parts.ts';
 import type { VirtualTime } from './virtual-time.ts';

@@ -1,6 +1,7 @@
 /** The parts of a simulated node that exist twice: as a model, and as the product's code. */
-import type { ShardRange, Timing } from '../../../src/features/raft/core/raft-types.ts';
+import type { Timing } from '../../../src/features/raft/core/raft-types.ts';
 import type { DiskState, RegionData, RegionStore } from '../../../src/features/raft/region-ports.ts';
+import type { ShardRange } from '../../../src/storage/shard/shard-range.ts';
 import type { SimulatedProcess } from './simulated-process.ts';
 
 export const TIMING: Timing = { heartbeatMs: 50, electionMs: 150, drift: 0.05 };

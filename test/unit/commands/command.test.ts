@@ -1,11 +1,11 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { COMMANDS } from '../../../src/commands/command-table.ts';
 import { Command, CommandTable, NameTable } from '../../../src/engine/api/command.ts';
 import { keyPositions } from '../../../src/engine/api/command-keys.ts';
 import { type CommandSpec, FLAG, type KeySpec } from '../../../src/engine/api/spec.ts';
 import { keysFrom, oneKey } from '../../../src/engine/api/spec-parts.ts';
 import { COMMAND_ROOM } from '../../../src/engine/stats/command-stats.ts';
+import { COMMANDS } from '../../../src/features/list.ts';
 import { Args } from '../../../src/resp/args.ts';
 
 function spec(name: string, more: Partial<CommandSpec> = {}): CommandSpec {

@@ -7,13 +7,13 @@ import { Counters } from '../../../native-free-shm/counters.ts';
 import { DeferredCleanup } from '../../../native-free-shm/deferred-cleanup.ts';
 import { HalfSipHash } from '../../../native-free-shm/half-siphash.ts';
 import { SharedJson } from '../../../native-free-shm/shared-json.ts';
-import { COMMANDS } from '../../../src/commands/command-table.ts';
 import { readSizeLimits } from '../../../src/commands/server/size-limits-setting.ts';
 import { loadSettings } from '../../../src/config/settings-parser.ts';
 import { SettingsStore, type SettingValues } from '../../../src/config/settings-store.ts';
 import { REDIS_VERSION } from '../../../src/config/version.ts';
 import { AclLog, createAclLog } from '../../../src/engine/acl/acl-log.ts';
 import { createUsers } from '../../../src/engine/acl/users.ts';
+import { infoSections } from '../../../src/engine/api/feature-declarations.ts';
 import { HotKeys } from '../../../src/engine/api/hot-keys.ts';
 import type { ServerControl } from '../../../src/engine/api/server-control.ts';
 import { type ServerContext, Session } from '../../../src/engine/api/session.ts';
@@ -44,6 +44,7 @@ import { createServerSamples, ServerSamples } from '../../../src/engine/stats/se
 import { createShardLoads, ShardLoads } from '../../../src/engine/stats/shard-loads.ts';
 import { createSlotLoads, SlotLoads } from '../../../src/engine/stats/slot-loads.ts';
 import { createSlowLog, SlowLog } from '../../../src/engine/stats/slow-log.ts';
+import { COMMANDS, FEATURES } from '../../../src/features/list.ts';
 import { Args } from '../../../src/resp/args.ts';
 import { ReplyWriter } from '../../../src/resp/reply-writer.ts';
 import { RequestReader } from '../../../src/resp/request-reader.ts';
@@ -191,7 +192,6 @@ const NO_CONTROL: ServerControl = {
   saveUsers: () => null,
   settingsChanged: () => null,
   crash() {},
-  feed: () => false,
 };
 
 /** Redis's defaults with these settings over them. */
@@ -287,6 +287,9 @@ export class InProcess {
     const replication = new StreamLog(createReplicationMemory(1, 'a'.repeat(40), 2 ** 22), () => {});
     const slowLog = new SlowLog(createSlowLog());
     const makeContext: WorkerParts['makeContext'] = (own) => ({
+      placement: null,
+      features: {},
+      infoSections: infoSections(FEATURES.features, this.settings),
       ...own,
       commands: COMMANDS,
       scripting,

@@ -2,8 +2,8 @@
 import { afterAll, describe, expect, it } from 'vitest';
 import { encode, type LargeCase, type LargeGroup } from '../../../bench/server/large/large-case.ts';
 import { LARGE_GROUPS, WITHOUT_CASE } from '../../../bench/server/large/large-cases.ts';
-import { COMMANDS } from '../../../src/commands/command-table.ts';
 import type { Command } from '../../../src/engine/api/command.ts';
+import { COMMANDS } from '../../../src/features/list.ts';
 import { InProcess } from './in-process.ts';
 
 /** Beyond the sizes up to which commands keep their private memory for the next one: what grows, grows each time. */

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import manifest from '../../../package.json' with { type: 'json' };
-import { COMMANDS } from '../../../src/commands/command-table.ts';
 import { SKEIN_VERSION } from '../../../src/config/version.ts';
+import { COMMANDS } from '../../../src/features/list.ts';
 import { InProcess } from './in-process.ts';
 import { put } from './seed-keys.ts';
 

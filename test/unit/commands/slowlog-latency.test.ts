@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { COMMANDS } from '../../../src/commands/command-table.ts';
 import { isSecretArgument } from '../../../src/engine/api/secret-arguments.ts';
+import { COMMANDS } from '../../../src/features/list.ts';
 import { Args } from '../../../src/resp/args.ts';
 import { InProcess } from './in-process.ts';
 

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { COMMANDS } from '../../../src/commands/command-table.ts';
+import { COMMANDS } from '../../../src/features/list.ts';
 import { InProcess } from './in-process.ts';
 
 test('a handler that forgets to say what it changed fails its test', () => {

@@ -10,12 +10,12 @@
 import { VersionView } from '../../../../native-free-shm/block-versions.ts';
 import { type CleanupSteps, latchFor } from '../../../../native-free-shm/deferred-cleanup.ts';
 import { TableWalk } from '../../../../native-free-shm/table-walk.ts';
-import type { SlotOwners } from '../../../features/cluster/redirects/slot-view.ts';
 import { NoRoomForCopy, ValueCopy } from '../../../storage/keyspace/value-copy.ts';
 import { ViewedEntry } from '../../../storage/keyspace/viewed-entry.ts';
 import type { ShardVersions } from '../../../storage/shard/shard-versions.ts';
 import type { CommandContext } from '../../api/command-context.ts';
 import { type Past, PastError, type PastTable } from '../../api/past.ts';
+import type { LocalSlots } from '../../api/placement.ts';
 import type { ClientPasts } from './client-pasts.ts';
 import { CopyOwner } from './old-copies.ts';
 
@@ -28,8 +28,8 @@ const VERSIONS_PER_STEP = 64;
 export class ClientSnapshot implements Past {
   readonly atMs: number;
   readonly owner = new CopyOwner();
-  /** In cluster mode: the owners of the slots at its beginning. */
-  readonly slots: SlotOwners | undefined;
+  /** The slots that it may read. Null: all. */
+  readonly slots: LocalSlots | null;
   /** A large value is being copied, and the client's command waits. */
   isCopying = false;
   private readonly pasts: ClientPasts;
@@ -46,7 +46,7 @@ export class ClientSnapshot implements Past {
     const { versions, spaces } = pasts.access;
     this.pasts = pasts;
     this.atMs = atMs;
-    this.slots = pasts.executor.ctx.slots?.owners;
+    this.slots = pasts.executor.ctx.placement?.localSlots() ?? null;
     this.versions = versions;
     this.epoch = Math.max(...versions.map((shard) => shard.lastEpoch)) + 1;
     this.readers = versions.map(() => 0);

@@ -13,8 +13,9 @@ import type { Command } from '../../api/command.ts';
 import type { CommandContext } from '../../api/command-context.ts';
 import { BAD_ONCE, type Session } from '../../api/session.ts';
 import { FLAG } from '../../api/spec.ts';
+import { BUSY, DONE, type Verdict } from '../../api/verdict.ts';
 import type { AtomicBatch } from '../atomic-batch.ts';
-import { BUSY, DONE, type Executor } from '../executor.ts';
+import type { Executor } from '../executor.ts';
 import { type GateFacts, isPaused, refuseByFlags } from '../gate.ts';
 import { flagsWithScript } from '../script-flags.ts';
 import { routeError, SEVERAL_SHARDS } from '../shard-router.ts';
@@ -69,7 +70,7 @@ export class SessionModes {
   }
 
   /** As Transactions.run, for a command with `usesKeys`. */
-  run(session: Session, command: Command, args: Args, reply: ReplyWriter, waits: boolean, priority: boolean): number {
+  run(session: Session, command: Command, args: Args, reply: ReplyWriter, waits: boolean, priority: boolean): Verdict {
     const { atomicBatch, executor, ctx } = this;
     const shard = executor.router.route(command, args, session.db);
     if (shard < SEVERAL_SHARDS) {
@@ -106,7 +107,7 @@ export class SessionModes {
   }
 
   /** As AtomicBatch.latchCollected. Also BUSY while a large old value is copied. */
-  latchCollected(reply: ReplyWriter, writes: boolean, waits: boolean, priority: boolean): number {
+  latchCollected(reply: ReplyWriter, writes: boolean, waits: boolean, priority: boolean): Verdict {
     const { atomicBatch, executor, once } = this;
     const snapshot = this.session.past instanceof ClientSnapshot ? this.session.past : null;
     // the record is a write, also if the request only reads

@@ -17,18 +17,18 @@ const LONGEST_WORD = 256;
 
 /** `otherwise` runs if cluster mode is off. */
 export function withBus(handler: SessionHandler, otherwise: SessionHandler): SessionHandler {
-  return (session, args, reply) => (session.server.bus ? handler : otherwise)(session, args, reply);
+  return (session, args, reply) => (session.server.features.cluster ? handler : otherwise)(session, args, reply);
 }
 
 export function ordering(parse: OrderParser): SessionHandler {
   return (session, args, reply) => {
-    const { control, scripting, thread, bus } = session.server;
+    const { scripting, thread, features } = session.server;
     // a script cannot wait for another thread
     if (scripting.store.runsOn(thread)) return reply.error('ERR The cluster cannot be changed from a script');
     const order = parse(args, session);
     if (typeof order === 'string') return reply.error(order);
-    if (order.name === 'kill-link') bus!.countLinkKill(1);
-    control.ask(session, { kind: 'cluster', orders: [order] });
+    if (order.name === 'kill-link') features.cluster!.status.countLinkKill(1);
+    features.cluster!.ask(session, order);
   };
 }
 

@@ -133,7 +133,9 @@ const REPORTS: CommandSpec[] = [
 function unsupported(name: string): SessionHandler {
   return inCluster(({ server }, _args, reply) => {
     const reason =
-      server.raft === null ? 'the nodes of cluster-ports are threads of one server' : 'the nodes are a Raft group';
+      server.features.raft === undefined
+        ? 'the nodes of cluster-ports are threads of one server'
+        : 'the nodes are a Raft group';
     reply.error(`ERR CLUSTER ${name.toUpperCase()} is not supported: ${reason}`);
   });
 }
@@ -222,7 +224,7 @@ function redirectOption(
 ): CommandSpec {
   const ignore = inCluster((_session, _args, reply) => reply.ok());
   const accept: SessionHandler = (session, args, reply) => {
-    if (session.server.slots === null) return ignore(session, args, reply);
+    if (session.server.placement?.splitsBySlot !== true) return ignore(session, args, reply);
     change(session);
     reply.ok();
   };

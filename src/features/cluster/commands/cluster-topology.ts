@@ -11,7 +11,7 @@ import { raftTopology } from '../../raft/raft-nodes.ts';
 import { TopologyView } from './topology-view.ts';
 
 export function hasTopology({ server }: Session): boolean {
-  return server.raft !== null || server.topology.read() !== null;
+  return server.features.raft !== undefined || server.topology.read() !== null;
 }
 
 /** The handler runs only if the server has a topology. */
@@ -21,9 +21,10 @@ export function inCluster(handler: SessionHandler): SessionHandler {
 
 export function viewOf({ server, nodePort, laddr, isUnixSocket, isTls }: Session): TopologyView {
   const setting = 'cluster-preferred-endpoint-type';
-  const { raft, settings } = server;
+  const { settings } = server;
+  const { raft } = server.features;
   const topology =
-    raft === null ? server.topology.read()! : raftTopology(raft, mainPort(settings), settings.flag('tls-cluster'));
+    raft === undefined ? server.topology.read()! : raftTopology(raft, mainPort(settings), settings.flag('tls-cluster'));
   const viewer = {
     // tools need a line with `myself` on the main port, too
     node: nodePort in topology.nodes ? nodePort : 0,
@@ -31,7 +32,7 @@ export function viewOf({ server, nodePort, laddr, isUnixSocket, isTls }: Session
     isTls,
     endpointType: enumWord(setting, server.settings.number(setting)),
   };
-  return new TopologyView(topology, viewer, server.bus?.figures);
+  return new TopologyView(topology, viewer, server.features.cluster?.status.figures);
 }
 
 export function clusterSlots(session: Session, _args: Args, reply: ReplyWriter): void {

@@ -1,15 +1,16 @@
 /** ASKING, READONLY and READWRITE in cluster mode. The slot gate (src/features/cluster/redirects) reads what they set. */
 
-import { ASKING, type Session } from '../../../engine/api/session.ts';
+import type { Session } from '../../../engine/api/session.ts';
 import { CLIENT_FLAG } from '../../../engine/stats/client-records.ts';
+import { ASKING, clusterClient } from '../cluster-client.ts';
 
 export function askNext(session: Session): void {
-  session.asking = session.isExecuting ? ASKING.now : ASKING.next;
+  clusterClient(session).asking = session.isExecuting ? ASKING.now : ASKING.next;
 }
 
 export function replicaReads(isOn: boolean): (session: Session) => void {
   return (session) => {
-    session.readsReplica = isOn;
+    clusterClient(session).readsReplica = isOn;
     session.server.clients.setFlag(session.record, CLIENT_FLAG.readsReplica, isOn);
   };
 }

@@ -101,7 +101,7 @@ function slotsOfNode({ server, nodePort }: Session, { first, last }: Query): num
   const slots = [];
   for (const [from, to] of ranges)
     for (let slot = Math.max(from, first); slot <= Math.min(to, last); slot++) slots.push(slot);
-  const owners = server.slots?.owners;
+  const owners = server.features.cluster?.view.owners;
   return owners ? slots.filter((slot) => owners.isMine(slot) || owners.isReplicated(slot)) : slots;
 }
 

@@ -33,7 +33,8 @@ export class ClusterEffects {
   }
 
   private async setMaster(address: string): Promise<void> {
-    const { settings, stream, role, replicaWatch, host } = this.acceptor;
+    const { settings, stream, host, features } = this.acceptor;
+    const { role, replicaWatch } = features.replication!;
     if (address === settings.text('replicaof')) return;
     stream.link.reset();
     settings.change(() => new Map([['replicaof', address]]));
@@ -43,14 +44,15 @@ export class ClusterEffects {
 
   /** Runs beside later outputs: a new slot table must not wait for millions of keys. */
   dropKeys(slots: SlotRange[] | 'all'): void {
-    const { supervisor, access } = this.acceptor;
+    const { supervisor, features } = this.acceptor;
+    const { table } = features.cluster!;
     const hidden = slots === 'all' ? [] : slots;
-    access.slotTable!.hidden.add(hidden);
+    table.hidden.add(hidden);
     this.keysDropped = this.keysDropped.then(async () => {
       const done = supervisor.next(0, 'slots-dropped');
       supervisor.send(0, { kind: 'drop-slots', slots });
       await done;
-      access.slotTable!.hidden.remove(hidden);
+      table.hidden.remove(hidden);
     });
   }
 

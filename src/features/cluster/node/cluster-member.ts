@@ -19,6 +19,7 @@ import type { BusReply, BusView, ClusterConfig } from '../bus/bus-types.ts';
 import { rangesOf, subtract } from '../bus/slot-ranges.ts';
 import type { BusOrder } from '../bus-orders.ts';
 import { busTopology } from '../bus-topology.ts';
+import { SlotTable } from '../redirects/slot-table.ts';
 import { SlotMigrations } from '../slot-migration/slot-migrations.ts';
 import { clusterConflict, replicationAddress } from './bus-settings.ts';
 import { ClusterEffects } from './cluster-effects.ts';
@@ -37,6 +38,7 @@ const SLOT_MOVES = { error: 'ERR The slot is being moved by CLUSTER MIGRATESLOTS
 export class ClusterMember {
   /** As the workers see it. `open` sets it. */
   view!: BusView;
+  readonly table: SlotTable;
   readonly effects: ClusterEffects;
   readonly migrations: SlotMigrations;
   private readonly acceptor: Acceptor;
@@ -53,6 +55,7 @@ export class ClusterMember {
   constructor(acceptor: Acceptor) {
     const { settings, startup, memory, supervisor } = acceptor;
     this.acceptor = acceptor;
+    this.table = new SlotTable(memory.features.cluster!.table, memory.shared);
     this.effects = new ClusterEffects(acceptor);
     this.migrations = new SlotMigrations(acceptor);
     this.topology = openTopology(memory.topology);
@@ -137,13 +140,13 @@ export class ClusterMember {
     await this.started.promise;
     if (orders.some(dependsOnKeys)) await this.effects.keysDropped;
     const held = orders.flatMap((order) => slotsAtRisk(order, this.view));
-    if (held.length > 0) access.slotTable!.holdWrites(held);
+    if (held.length > 0) this.table.holdWrites(held);
     try {
       const commands: NumberedCommand['command'][] = [];
       for (const order of orders) commands.push(await commandOf(order, access));
       return await this.send(commands);
     } finally {
-      if (held.length > 0) access.slotTable!.releaseWrites(held);
+      if (held.length > 0) this.table.releaseWrites(held);
     }
   }
 
@@ -172,7 +175,7 @@ export class ClusterMember {
     switch (output.type) {
       case 'view':
         this.publish(this.views.decode(output.view));
-        if (output.held.length > 0) this.acceptor.access.slotTable!.releaseCommands(output.held);
+        if (output.held.length > 0) this.table.releaseCommands(output.held);
         return;
       case 'follow':
         return effects.follow(output.address);
@@ -197,7 +200,7 @@ export class ClusterMember {
     this.view = view;
     this.migrations.checkView();
     // first, because a client that has read `cluster_state:ok` must be served
-    this.acceptor.access.slotTable!.publish(view);
+    this.table.publish(view);
     if (!this.topology.write(busTopology(view))) throw new Error('the topology table is full');
   }
 }

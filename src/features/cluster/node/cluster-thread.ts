@@ -13,6 +13,7 @@ import { subtract, union } from '../bus/slot-ranges.ts';
 import { BusMessages } from '../bus-messages.ts';
 import type { LinkOrder } from '../bus-orders.ts';
 import { type BusFigures, BusStatus } from '../bus-status.ts';
+import { SlotTable } from '../redirects/slot-table.ts';
 import { busPort, busSettings, checkedAddress } from './bus-settings.ts';
 import { BusSockets, type SocketOwner } from './bus-sockets.ts';
 import type {
@@ -33,6 +34,7 @@ export class ClusterThread implements SocketOwner {
   private readonly state: ReturnType<typeof createBus>;
   private readonly sockets = new BusSockets(this);
   private readonly watch: LocalWatch;
+  private readonly table: SlotTable;
   private readonly status: BusStatus;
   private readonly messages: BusMessages;
   /** See `BusStatus.expectsLinkKill`. */
@@ -54,8 +56,14 @@ export class ClusterThread implements SocketOwner {
       systemClock.monotonicMs(),
     );
     this.watch = new LocalWatch(memory, settings, (text) => this.log('warning', text));
-    this.status = new BusStatus(memory.bus!);
-    this.messages = new BusMessages(memory.pubsub, memory.shared, this.watch.access.slotTable!.ringWorker);
+    this.table = new SlotTable(memory.features.cluster!.table, memory.shared);
+    this.status = new BusStatus(memory.features.cluster!.status);
+    this.messages = new BusMessages(
+      memory.pubsub,
+      memory.features.cluster!.messages,
+      memory.shared,
+      this.table.ringWorker,
+    );
   }
 
   open(): void {
@@ -178,7 +186,7 @@ export class ClusterThread implements SocketOwner {
     const served = isUp ? nodes[0].slots : [];
     const changed = union(subtract(served, this.served), subtract(this.served, served));
     this.served = served;
-    if (changed.length > 0) this.watch.access.slotTable!.holdCommands(changed);
+    if (changed.length > 0) this.table.holdCommands(changed);
     return changed;
   }
 

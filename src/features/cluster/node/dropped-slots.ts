@@ -1,6 +1,6 @@
 /** On worker 0: deletes data that the node no longer has a right to. Journal, replicas and watching clients see it as commands. */
 
-import { DONE } from '../../../engine/dispatch/executor.ts';
+import { DONE } from '../../../engine/api/verdict.ts';
 import { pause } from '../../../env/pauses.ts';
 import { Args } from '../../../resp/args.ts';
 import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
@@ -21,7 +21,8 @@ export async function dropSlots(worker: WorkerThread, slots: SlotRange[] | 'all'
 
 async function dropKeys(worker: WorkerThread, slots: SlotRange[]): Promise<void> {
   const { access, shardSteps } = worker;
-  const isForeign = (slot: number) => !hasSlot(access.slotTable!.layout()!.nodes[0].slots as SlotRange[], slot);
+  const isForeign = (slot: number) =>
+    !hasSlot(worker.server.features.cluster!.view.table.layout()!.nodes[0].slots as SlotRange[], slot);
   const filled: number[] = [];
   for (const slot of slotsIn(slots))
     if ((await shardSteps.read(access.shardOfSlot[slot], (ks) => ks.slots!.count(0, slot))) > 0) filled.push(slot);

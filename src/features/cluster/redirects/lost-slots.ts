@@ -3,6 +3,7 @@ import type { ServerContext } from '../../../engine/api/session.ts';
 import type { BlockedCommand } from '../../../engine/api/waiting.ts';
 import type { BlockedClients } from '../../../engine/dispatch/blocked-clients.ts';
 import { slotOf } from '../../../storage/keyspace/slot.ts';
+import { readsReplica } from '../cluster-client.ts';
 import { redirection, SLOT_ERROR } from './slot-errors.ts';
 import type { SlotGate } from './slot-gate.ts';
 import type { SlotOwners } from './slot-view.ts';
@@ -36,7 +37,7 @@ export class LostSlots {
     if (!owners.layout.isUp) return SLOT_ERROR.down;
     keys.locate(session, command, args);
     const { slot } = keys;
-    const readsHere = session.readsReplica && !command.isWrite && owners.isReplicated(slot);
+    const readsHere = readsReplica(session) && !command.isWrite && owners.isReplicated(slot);
     if (readsHere || owners.isMine(slot) || owners.imports.has(slot)) return null;
     const owner = owners.ownerOf(slot);
     return owner === null ? SLOT_ERROR.notServed : redirection('MOVED', slot, owner, session);

@@ -1,10 +1,11 @@
 /** The slot gate for the commands of a script. They get no redirection, because a client must not repeat a script that has partly run. */
 import type { Command } from '../../../engine/api/command.ts';
 import type { Session } from '../../../engine/api/session.ts';
+import { CONFIRM, REDIRECT, RUN } from '../../../engine/api/verdict.ts';
 import type { Args } from '../../../resp/args.ts';
 import { NO_SLOT } from './request-keys.ts';
 import { SLOT_ERROR } from './slot-errors.ts';
-import { OPEN, REFUSED, RUNS, type SlotGate } from './slot-gate.ts';
+import type { SlotGate } from './slot-gate.ts';
 
 const NOT_LOCAL = 'ERR Script attempted to access a non local key in a cluster node';
 const OTHER_SLOT = 'ERR Script attempted to access keys that do not hash to the same slot';
@@ -15,18 +16,17 @@ const WHILE_DOWN = new Map<string, string>([
 
 export class ScriptSlots {
   private readonly gate: SlotGate;
-  private readonly latch: (shard: number) => boolean;
+  private latch: (shard: number) => boolean = () => false;
   private slot = NO_SLOT;
   private mayCross = false;
 
-  /** `latch` adds a shard to the running script. False: the script starts again. */
-  constructor(gate: SlotGate, latch: (shard: number) => boolean) {
+  constructor(gate: SlotGate) {
     this.gate = gate;
-    this.latch = latch;
   }
 
-  /** `slot`: of the declared keys. `mayCross`: the script may use all slots of this node. */
-  begin(slot: number, mayCross: boolean): void {
+  /** See Placement.beginScript. */
+  begin(slot: number, mayCross: boolean, latch: (shard: number) => boolean): void {
+    this.latch = latch;
     this.slot = slot;
     this.mayCross = mayCross;
   }
@@ -35,11 +35,11 @@ export class ScriptSlots {
   refuse(session: Session, command: Command, args: Args, nowMs: number): string | null {
     const { gate } = this;
     const verdict = gate.admit(session, command, args);
-    if (verdict === REFUSED) return WHILE_DOWN.get(gate.error) ?? NOT_LOCAL;
+    if (verdict === REDIRECT) return WHILE_DOWN.get(gate.error) ?? NOT_LOCAL;
     const isHere =
-      verdict === OPEN
-        ? this.latch(gate.keys.shard) && gate.admitKeys(session, command, args, nowMs) === RUNS
-        : verdict === RUNS;
+      verdict === CONFIRM
+        ? this.latch(gate.keys.shard) && gate.admitKeys(session, command, args, nowMs) === RUN
+        : verdict === RUN;
     if (!isHere) return NOT_LOCAL;
     const { slot } = gate.keys;
     if (this.slot === NO_SLOT) this.slot = slot;

@@ -1,10 +1,12 @@
 /**
  * The gate of cluster mode: does this node serve the slot of a request? The answer holds while the state word stays the same (rule "decide
  * under the latch"). In an open slot it also depends on which keys are here (rule "open slots are decided under the latch").
+ * The verdict BUSY means that the request waits until its slot is released, or its keys have moved.
  */
 import type { Command } from '../../../engine/api/command.ts';
-import { ASKING, type Session } from '../../../engine/api/session.ts';
+import type { Session } from '../../../engine/api/session.ts';
 import { FLAG } from '../../../engine/api/spec.ts';
+import { BUSY, CONFIRM, REDIRECT, RUN, type Verdict } from '../../../engine/api/verdict.ts';
 import { SPIN_MICROS } from '../../../engine/dispatch/command-latches.ts';
 import type { Executor } from '../../../engine/dispatch/executor.ts';
 import { ClientSnapshot } from '../../../engine/dispatch/modes/client-snapshot.ts';
@@ -12,22 +14,13 @@ import { flagsWithScript } from '../../../engine/dispatch/script-flags.ts';
 import type { Args } from '../../../resp/args.ts';
 import { slotOf } from '../../../storage/keyspace/slot.ts';
 import { GENERATION_BITS, STATE } from '../../../storage/shard/shared-memory.ts';
+import { ASKING, clusterClient, isAsking, readsReplica } from '../cluster-client.ts';
 import { NO_SLOT, namesChannels, RequestKeys, storesReply } from './request-keys.ts';
 import { redirection, SLOT_ERROR } from './slot-errors.ts';
 import { FREE, type SlotView } from './slot-view.ts';
 
-/** Verdicts. */
-export const RUNS = 0;
-/** `error` has the reply. */
-export const REFUSED = 1;
-/** The request waits until its slot is released, or its keys have moved. */
-export const HELD = 2;
-/** The request runs only if `admitKeys` agrees under its latch. */
-export const OPEN = 3;
-
 const FREE_READS = FREE.reads;
 const FREE_ALL = FREE.all;
-const NOT_ASKING = ASKING.no;
 const CHANGING_FLAGS = FLAG.write | FLAG.may_replicate;
 
 function flagsOf(session: Session, command: Command, args: Args): number {
@@ -68,28 +61,30 @@ export class SlotGate {
   /** The short check, for a command with one key of a client without a mode. False: `admit` decides. */
   isFree(session: Session, command: Command, slot: number): boolean {
     const free = this.free[slot];
-    return free === FREE_ALL || (free === FREE_READS && session.readsReplica && !command.isWrite);
+    return free === FREE_ALL || (free === FREE_READS && readsReplica(session) && !command.isWrite);
   }
 
   /** The verdict for a command that has just arrived, also one that MULTI will queue. */
-  arrive(session: Session, command: Command | null, args: Args, bits: number): number {
+  arrive(session: Session, command: Command | null, args: Args, bits: number): Verdict {
     this.follow(bits);
-    if (session.asking !== NOT_ASKING && session.multi === null && command?.fullName !== 'client|once')
-      session.asking = session.asking === ASKING.next ? ASKING.now : ASKING.no;
-    if (command === null || !command.arityFits(args.count)) return RUNS;
+    if (isAsking(session) && session.multi === null && command?.fullName !== 'client|once') {
+      const client = clusterClient(session);
+      client.asking = client.asking === ASKING.next ? ASKING.now : ASKING.no;
+    }
+    if (command === null || !command.arityFits(args.count)) return RUN;
     if (command.oneKey && !session.hasMode) {
       const arg = command.firstKey;
       const slot = args.located === arg ? args.keySlot : slotOf(args.buf, args.starts[arg], args.ends[arg]);
-      if (this.isFree(session, command, slot)) return RUNS;
+      if (this.isFree(session, command, slot)) return RUN;
     }
     const verdict = this.admit(session, command, args);
-    if (verdict !== OPEN || (bits & STATE.loading) !== 0 || this.executor.ctx.inScript) return verdict;
+    if (verdict !== CONFIRM || (bits & STATE.loading) !== 0 || this.executor.ctx.inScript) return verdict;
     return this.peek(session, command, args);
   }
 
   /** The verdict by the view, for a command with the right number of arguments. */
-  admit(session: Session, command: Command, args: Args): number {
-    if (command.runsTransaction && session.multi?.aborted !== false) return RUNS;
+  admit(session: Session, command: Command, args: Args): Verdict {
+    if (command.runsTransaction && session.multi?.aborted !== false) return RUN;
     const { keys } = this;
     keys.locate(session, command, args);
     const { slot } = keys;
@@ -98,77 +93,77 @@ export class SlotGate {
     if (keys.crossesSlots) return this.refuse(SLOT_ERROR.crossSlot);
     if (namesChannels(command)) return this.admitChannels(session, slot);
     const verdict =
-      this.free[slot] === FREE_ALL ? RUNS : this.admitSlot(session, command, slot, flagsOf(session, command, args));
+      this.free[slot] === FREE_ALL ? RUN : this.admitSlot(session, command, slot, flagsOf(session, command, args));
     const { past } = session;
-    if (verdict === REFUSED || !(past instanceof ClientSnapshot) || past.slots!.hasAllKeys(slot)) return verdict;
+    if (verdict === REDIRECT || !(past instanceof ClientSnapshot) || past.slots!.hasAllKeys(slot)) return verdict;
     return this.refuse(SLOT_ERROR.notInSnapshot);
   }
 
   /** A script that declares no key may use any slot, and cannot wait once it runs. */
-  private admitKeyless(session: Session, command: Command): number {
-    return this.view.held.size > 0 && runsScripts(session, command) ? HELD : RUNS;
+  private admitKeyless(session: Session, command: Command): Verdict {
+    return this.view.held.size > 0 && runsScripts(session, command) ? BUSY : RUN;
   }
 
   /** The source serves the channels of an open slot, and replicas serve those of their master. */
-  private admitChannels(session: Session, slot: number): number {
+  private admitChannels(session: Session, slot: number): Verdict {
     const { owners } = this.view;
     if (!owners.layout.isUp && !session.server.settings.flag('cluster-allow-pubsubshard-when-down'))
       return this.refuse(SLOT_ERROR.down);
-    const isAsked = owners.imports.has(slot) && session.asking !== NOT_ASKING;
-    return isAsked || owners.isMine(slot) || owners.isReplicated(slot) ? RUNS : this.refuseMoved(session, slot);
+    const isAsked = owners.imports.has(slot) && isAsking(session);
+    return isAsked || owners.isMine(slot) || owners.isReplicated(slot) ? RUN : this.refuseMoved(session, slot);
   }
 
-  private admitSlot(session: Session, command: Command, slot: number, flags: number): number {
+  private admitSlot(session: Session, command: Command, slot: number, flags: number): Verdict {
     const { owners, held } = this.view;
     const writes = (flags & FLAG.write) !== 0;
     if (!owners.layout.isUp) {
       if (!session.server.settings.flag('cluster-allow-reads-when-down')) return this.refuse(SLOT_ERROR.down);
       if (writes) return this.refuse(SLOT_ERROR.onlyReads);
     }
-    if (held.has(slot) && (held.get(slot) || (flags & CHANGING_FLAGS) !== 0)) return HELD;
+    if (held.has(slot) && (held.get(slot) || (flags & CHANGING_FLAGS) !== 0)) return BUSY;
     const isMigrating = owners.targets.has(slot);
     const isImporting = owners.imports.has(slot);
     if (command.spec.movesKeys === true)
-      return isImporting || owners.isMine(slot) ? RUNS : this.refuseMoved(session, slot);
-    const isAsking = session.asking !== NOT_ASKING || (flags & FLAG.asking) !== 0;
-    if (isMigrating) return OPEN;
-    if (isImporting && isAsking) return command.oneKey && !session.hasMode ? RUNS : OPEN;
-    const readsHere = session.readsReplica && !writes && owners.isReplicated(slot);
-    return readsHere || owners.isMine(slot) ? RUNS : this.refuseMoved(session, slot);
+      return isImporting || owners.isMine(slot) ? RUN : this.refuseMoved(session, slot);
+    const isAsked = isAsking(session) || (flags & FLAG.asking) !== 0;
+    if (isMigrating) return CONFIRM;
+    if (isImporting && isAsked) return command.oneKey && !session.hasMode ? RUN : CONFIRM;
+    const readsHere = readsReplica(session) && !writes && owners.isReplicated(slot);
+    return readsHere || owners.isMine(slot) ? RUN : this.refuseMoved(session, slot);
   }
 
   /** Looks at the keys if their latch is free. So MULTI refuses a command when it is queued, and most ASK replies need no waiting. */
-  private peek(session: Session, command: Command, args: Args): number {
+  private peek(session: Session, command: Command, args: Args): Verdict {
     const { ctx, latching } = this.executor;
     const latch = latching.latches[this.keys.shard];
-    if (!latch.acquireSpin(SPIN_MICROS)) return OPEN;
+    if (!latch.acquireSpin(SPIN_MICROS)) return CONFIRM;
     ctx.held[0] = this.keys.shard;
     ctx.heldCount = 1;
     const verdict = this.admitKeys(session, command, args, this.executor.enterShards());
     latch.release();
-    return verdict === REFUSED ? REFUSED : OPEN;
+    return verdict === REDIRECT ? REDIRECT : CONFIRM;
   }
 
-  /** After the verdict OPEN, under the latch of the slot's shard. Returns another verdict. */
-  admitKeys(session: Session, command: Command, args: Args, nowMs: number): number {
+  /** After the verdict CONFIRM, under the latch of the slot's shard. Returns another verdict. */
+  admitKeys(session: Session, command: Command, args: Args, nowMs: number): Verdict {
     const { slot, shard } = this.keys;
     const { hasPresent, hasMissing, hasLocked, hasSeveral } = this.keys.presence(session, command, args, nowMs);
     const target = this.view.owners.targets.get(slot);
-    if (!hasMissing || (target === undefined && !hasSeveral)) return RUNS;
+    if (!hasMissing || (target === undefined && !hasSeveral)) return RUN;
     // a key may expire or be evicted while its copy travels. After ASK the client could overtake the copy, which would then undo its write
-    if (hasLocked) return HELD;
+    if (hasLocked) return BUSY;
     this.error = target === undefined || hasPresent ? SLOT_ERROR.tryAgain : redirection('ASK', slot, target, session);
     // ASK shows that the key has left. If a crash brought it back, it would hide the client's write on the target
     this.executor.batch.touch(shard);
-    return REFUSED;
+    return REDIRECT;
   }
 
-  private refuseMoved(session: Session, slot: number): number {
+  private refuseMoved(session: Session, slot: number): Verdict {
     return this.refuse(redirection('MOVED', slot, this.view.owners.ownerOf(slot)!, session));
   }
 
-  private refuse(error: string): number {
+  private refuse(error: string): Verdict {
     this.error = error;
-    return REFUSED;
+    return REDIRECT;
   }
 }

@@ -9,10 +9,11 @@
  */
 
 import { DOORBELL_WORDS, Doorbell } from '../../../../native-free-shm/doorbell.ts';
+import { sparseBytes } from '../../../../native-free-shm/shared-bytes.ts';
 import { SharedJson } from '../../../../native-free-shm/shared-json.ts';
 import { SLOTS } from '../../../storage/keyspace/slot.ts';
 import { NodeListCodec } from '../../../storage/keyspace/slot-text.ts';
-import { HiddenSlots } from '../../../storage/shard/hidden-slots.ts';
+import { HIDDEN_SLOTS_BYTES, HiddenSlots } from '../../../storage/shard/hidden-slots.ts';
 import { ShardOwners } from '../../../storage/shard/shard-owners.ts';
 import { FIRST_WORKER, PROCESS, type SharedMemory, STATE_GENERATION } from '../../../storage/shard/shared-memory.ts';
 
@@ -44,6 +45,24 @@ const ALL_HOLDS = 1;
 const FIRST_SLOT = 2;
 const FULL_HOLD = 1 << 16;
 
+/** Enough for a node per slot, with the longest names. */
+const SLOT_LAYOUT_BYTES = 16 * 2 ** 20;
+
+export interface SlotTableMemory {
+  layout: SharedArrayBuffer;
+  holds: SharedArrayBuffer;
+  hidden: SharedArrayBuffer;
+}
+
+/** Creates the memory of a table in which no slot has an owner. */
+export function createSlotTable(): SlotTableMemory {
+  return {
+    layout: sparseBytes(SLOT_LAYOUT_BYTES),
+    holds: new SharedArrayBuffer((FIRST_SLOT + SLOTS) * 4),
+    hidden: new SharedArrayBuffer(HIDDEN_SLOTS_BYTES),
+  };
+}
+
 export class SlotTable {
   readonly hidden: HiddenSlots;
   private readonly json: SharedJson<SlotLayout>;
@@ -52,10 +71,10 @@ export class SlotTable {
   private readonly owners: ShardOwners;
 
   /** For any thread, also one without a number. */
-  constructor(shared: Pick<SharedMemory, 'slotTable' | 'process' | 'owners'>) {
-    this.json = new SharedJson<SlotLayout>(shared.slotTable!.layout, new NodeListCodec());
-    this.holds = new Int32Array(shared.slotTable!.holds);
-    this.hidden = new HiddenSlots(shared.slotTable!.hidden);
+  constructor(memory: SlotTableMemory, shared: Pick<SharedMemory, 'process' | 'owners'>) {
+    this.json = new SharedJson<SlotLayout>(memory.layout, new NodeListCodec());
+    this.holds = new Int32Array(memory.holds);
+    this.hidden = new HiddenSlots(memory.hidden);
     this.process = new Int32Array(shared.process);
     this.owners = new ShardOwners(shared.owners);
   }

@@ -82,7 +82,7 @@ export async function readMarks({ access }: Acceptor): Promise<{ slots: SlotRang
 
 /** The slots that are in `kept` lose their markers. The others lose all keys. */
 export async function endMarks(acceptor: Acceptor, slots: SlotRange[], kept: SlotRange[]): Promise<void> {
-  const { effects } = acceptor.cluster!;
+  const { effects } = acceptor.features.cluster!;
   const foreign = subtract(slots, kept);
   if (foreign.length > 0) effects.dropKeys(foreign);
   await askWorker(acceptor, { type: 'unmark', slots: intersect(slots, kept) });

@@ -93,7 +93,8 @@ const parseImport: Parser = (args, { id, record }) => {
 function askAcceptor(parse: Parser): SessionHandler {
   return inCluster((session, args, reply) => {
     if (session.isExecuting) return reply.error('ERR This command is not allowed in a transaction or a script');
-    const request = session.server.slots === null ? 'ERR Slot migration needs cluster-enabled' : parse(args, session);
+    const request =
+      session.server.features.cluster === undefined ? 'ERR Slot migration needs cluster-enabled' : parse(args, session);
     if (typeof request === 'string') reply.error(request);
     else session.server.control.ask(session, { kind: 'slot-migration', request });
   });

@@ -101,7 +101,7 @@ export abstract class MigrationJob {
   }
 
   protected get view(): BusView {
-    return this.acceptor.cluster!.view;
+    return this.acceptor.features.cluster!.view;
   }
 
   protected enter(state: JobState): void {

@@ -38,7 +38,7 @@ export class OwnerSwitch {
   }
 
   private get view(): BusView {
-    return this.acceptor.cluster!.view;
+    return this.acceptor.features.cluster!.view;
   }
 
   /** Returns when the target owns the slots, and throws when it is certain that it does not get them. */
@@ -103,7 +103,12 @@ export class OwnerSwitch {
   /** The failed target may have a claim on its disk. An epoch above all that it was allowed to take makes that claim lose. */
   private async outbid(epoch: number): Promise<void> {
     const slots = intersect(this.slots, this.view.nodes[0].slots);
-    const reply = await this.acceptor.cluster!.command({ name: 'take-slots', slots, node: this.plan.source, epoch });
+    const reply = await this.acceptor.features.cluster!.command({
+      name: 'take-slots',
+      slots,
+      node: this.plan.source,
+      epoch,
+    });
     if (!('error' in reply)) throw new MigrationError('The target has failed during the switch');
   }
 }

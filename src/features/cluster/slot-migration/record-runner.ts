@@ -3,7 +3,7 @@
  * this node's own replication stream.
  */
 import type { Command } from '../../../engine/api/command.ts';
-import { BUSY, DONE } from '../../../engine/dispatch/executor.ts';
+import { BUSY, DONE, type Verdict } from '../../../engine/api/verdict.ts';
 import { beginBuild, hasLongPayload } from '../../../engine/dispatch/long-payloads.ts';
 import { routeError, SEVERAL_SHARDS } from '../../../engine/dispatch/shard-router.ts';
 import { nextIteration } from '../../../env/pauses.ts';
@@ -85,7 +85,7 @@ export class RecordRunner {
   }
 
   /** Returns an outcome of `Executor.execute`. */
-  private attempt(command: Command, args: Args, build: PayloadBuild | null): number {
+  private attempt(command: Command, args: Args, build: PayloadBuild | null): Verdict {
     const { executor, access, durability } = this.worker;
     const { reply } = this;
     const bits = (executor.gateBits = access.stateBits() & PROCESS_BITS);
@@ -100,7 +100,7 @@ export class RecordRunner {
     return outcome;
   }
 
-  private execute(command: Command, args: Args, build: PayloadBuild | null): number {
+  private execute(command: Command, args: Args, build: PayloadBuild | null): Verdict {
     const { executor, pushes } = this.worker;
     const { ctx } = executor;
     const { maxBulkBytes } = ctx;

@@ -8,12 +8,17 @@ export class ResumedSwitch extends MigrationJob {
   private readonly ownerSwitch: OwnerSwitch;
 
   constructor(acceptor: Acceptor, note: SwitchNote) {
-    super(acceptor, { ...note.plan, source: acceptor.cluster!.view.nodes[0].id }, 'EXPORT', 'failover-granted');
+    super(
+      acceptor,
+      { ...note.plan, source: acceptor.features.cluster!.view.nodes[0].id },
+      'EXPORT',
+      'failover-granted',
+    );
     this.ownerSwitch = new OwnerSwitch(acceptor, { ...note, plan: this.plan }, null);
   }
 
   protected override async work(): Promise<void> {
-    const table = this.acceptor.access.slotTable!;
+    const table = this.acceptor.features.cluster!.table;
     table.holdCommands(this.slots);
     try {
       await this.ownerSwitch.decide().finally(() => table.releaseCommands(this.slots));

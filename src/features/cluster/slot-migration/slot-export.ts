@@ -170,11 +170,11 @@ export class SlotExport extends MigrationJob {
   }
 
   private async handOver(note: SwitchNote): Promise<void> {
-    const { access } = this.acceptor;
+    const { table } = this.acceptor.features.cluster!;
     const ownerSwitch = new OwnerSwitch(this.acceptor, note, this.link);
     this.enter('failover-paused');
     this.link.limitWaiting();
-    access.slotTable!.holdCommands(this.slots);
+    table.holdCommands(this.slots);
     try {
       await this.awaitLastCommand();
       await this.sendChanges();
@@ -184,7 +184,7 @@ export class SlotExport extends MigrationJob {
       this.enter('failover-granted');
       await ownerSwitch.decide();
     } finally {
-      access.slotTable!.releaseCommands(this.slots);
+      table.releaseCommands(this.slots);
     }
     await ownerSwitch.confirm();
   }

@@ -35,7 +35,7 @@ export class SlotImport extends MigrationJob {
   }
 
   protected override async work(): Promise<void> {
-    const table = this.acceptor.access.slotTable!;
+    const table = this.acceptor.features.cluster!.table;
     table.hidden.add(this.slots);
     while (!this.isOver()) await this.nextWatch();
     const isHolding = this.state === 'failover-granted';
@@ -75,7 +75,7 @@ export class SlotImport extends MigrationJob {
 
   /** Have most masters answered a ping after this time? */
   private hasMajoritySince(unixMs: number): boolean {
-    const { contacts } = new BusStatus(this.acceptor.memory.bus!).figures;
+    const { contacts } = new BusStatus(this.acceptor.memory.features.cluster!.status).figures;
     const [myself] = this.view.nodes;
     const voters = this.view.nodes.filter(({ slots }) => slots.length > 0);
     const heard = voters.filter((node) => node === myself || (contacts[node.id]?.pongReceived ?? 0) > unixMs);
@@ -98,7 +98,7 @@ export class SlotImport extends MigrationJob {
 
   begin(): Promise<void> {
     return this.enqueue(async () => {
-      const { effects } = this.acceptor.cluster!;
+      const { effects } = this.acceptor.features.cluster!;
       // keys from an earlier time would come back to life
       effects.dropKeys(this.slots);
       await effects.keysDropped;
@@ -138,14 +138,14 @@ export class SlotImport extends MigrationJob {
 
   /** Commands wait until the source has accepted the claim: it may have got a higher epoch meanwhile. */
   private async claim(epoch: number, mostEpoch: number): Promise<void> {
-    const { access, cluster } = this.acceptor;
+    const { cluster } = this.acceptor.features;
     const { slots, plan } = this;
     // FLUSHALL may have come since SYNC
     await this.apply(new Uint8Array());
     this.throwIfStopped();
     this.throwIfLeaving();
     this.enter('failover-granted');
-    access.slotTable!.holdCommands(slots);
+    this.acceptor.features.cluster!.table.holdCommands(slots);
     const reply = await cluster!.command({ name: 'take-slots', slots, node: plan.source, epoch, mostEpoch });
     this.claimedMs = this.acceptor.host.clock.monotonicMs();
     if ('error' in reply) this.problem = reply.error.replace(/^ERR /, '');

@@ -42,7 +42,7 @@ export class SlotMigrations {
   }
 
   private get view(): BusView {
-    return this.acceptor.cluster!.view;
+    return this.acceptor.features.cluster!.view;
   }
 
   private get isMaster(): boolean {
@@ -64,7 +64,7 @@ export class SlotMigrations {
   async sweep(): Promise<SlotRange[]> {
     if (!this.isMaster) return [];
     const { acceptor } = this;
-    const table = acceptor.access.slotTable!;
+    const table = acceptor.features.cluster!.table;
     const own = this.view.nodes[0].slots;
     // a note may forbid to serve some of them
     table.holdCommands(own);

@@ -12,8 +12,8 @@ const raftIsOff: SessionHandler = (_session, _args, reply) => reply.error('ERR T
 
 export function withRaft(handler: RaftHandler, otherwise = raftIsOff): SessionHandler {
   return (session, args, reply) => {
-    const { raft } = session.server;
-    if (raft === null) otherwise(session, args, reply);
+    const { raft } = session.server.features;
+    if (raft === undefined) otherwise(session, args, reply);
     else handler(raft, session, args, reply);
   };
 }

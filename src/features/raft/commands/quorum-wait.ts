@@ -1,7 +1,10 @@
 /** WAIT and WAITAOF with Raft: the followers count as replicas. Each syncs a round before it answers, so both commands count the same. */
 import type { Session } from '../../../engine/api/session.ts';
+import type { SessionHandler } from '../../../engine/api/spec.ts';
 import type { Args } from '../../../resp/args.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
+import type { WaitOptions, waitOptions } from '../../replication/wait.ts';
+import { raftClient } from '../raft-client.ts';
 import { MODE, type RegionWords, STATUS } from '../raft-memory.ts';
 
 const NOT_LEADER = 'UNBLOCKED This node does not lead the region of the last write';
@@ -18,7 +21,7 @@ class Copies {
 
   constructor(session: Session) {
     this.session = session;
-    this.region = session.server.raft!.regionOf(Math.max(session.lastWriteShard, 0));
+    this.region = session.server.features.raft!.regionOf(Math.max(raftClient(session).lastWriteShard, 0));
     this.term = this.region.status[STATUS.term];
   }
 
@@ -35,18 +38,26 @@ class Copies {
   }
 
   private findIndex(): number {
-    const { server, lastWriteShard, lastWritePosition } = this.session;
+    const { server } = this.session;
+    const { lastWriteShard, lastWritePosition } = raftClient(this.session);
     if (lastWriteShard < 0 || server.journals[lastWriteShard].durable() >= lastWritePosition)
       this.index = Math.min(this.index, this.region.status[STATUS.committed]);
     return this.index;
   }
 }
 
-/** `local` null: WAIT. */
-export function waitForCopies(
+/** Returns the handler of WAIT or WAITAOF, whose arguments `readOptions` reads. */
+export function waitingForCopies(readOptions: typeof waitOptions): SessionHandler {
+  return (session, args, reply) => {
+    const options = readOptions(session, args, reply);
+    if (options !== null) waitForCopies(session, args, options, reply);
+  };
+}
+
+function waitForCopies(
   session: Session,
   args: Args,
-  { local, replicas, timeoutMs }: { local: number | null; replicas: number; timeoutMs: number },
+  { local, replicas, timeoutMs }: WaitOptions,
   reply: ReplyWriter,
 ): void {
   const copies = new Copies(session);

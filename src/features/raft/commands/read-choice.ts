@@ -5,6 +5,7 @@ import type { Session } from '../../../engine/api/session.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { followerServes, parseToken, tokenOf } from '../follower-reads.ts';
 import { dataAgeMs, openRegions, ownId } from '../group-view.ts';
+import { raftClient } from '../raft-client.ts';
 import { type RaftWords, READ_MODE, STATUS } from '../raft-memory.ts';
 import type { RaftHandler } from './group-admin.ts';
 
@@ -14,10 +15,14 @@ const MODE_NAMES = Object.keys(READ_MODE);
 function replyChoice(raft: RaftWords, session: Session, reply: ReplyWriter): void {
   const { settings, steadyMs } = session.server;
   const [region] = raft.regions;
-  const isHere = followerServes(raft, region, session, steadyMs());
+  const isHere = followerServes(raft, region, raftClient(session), steadyMs());
   reply.map(3);
   reply.bulkText('mode');
-  reply.bulkText(session.readMode === READ_MODE.standard ? settings.text('raft-reads') : MODE_NAMES[session.readMode]);
+  reply.bulkText(
+    raftClient(session).readMode === READ_MODE.standard
+      ? settings.text('raft-reads')
+      : MODE_NAMES[raftClient(session).readMode],
+  );
   reply.bulkText('node');
   reply.integer(isHere ? ownId(raft) : region.status[STATUS.leader]);
   reply.bulkText('age');
@@ -32,12 +37,12 @@ export const clientConsistency: RaftHandler = (raft, session, args, reply) => {
     const ms = longArgument(args, 3, reply);
     if (Number.isNaN(ms)) return;
     if (ms < 0) return reply.error(ERR.NOT_POSITIVE);
-    session.staleMs = ms;
+    raftClient(session).staleMs = ms;
   } else if (mode === READ_MODE.after) {
     if (parseToken(args.text(3)) === null) return reply.error('ERR invalid token');
-    session.afterToken = args.text(3);
+    raftClient(session).afterToken = args.text(3);
   }
-  session.readMode = mode;
+  raftClient(session).readMode = mode;
   reply.ok();
 };
 
@@ -45,12 +50,12 @@ export const clientConsistency: RaftHandler = (raft, session, args, reply) => {
 export const clientToken: RaftHandler = (raft, _session, _args, reply) => reply.bulkText(tokenOf(openRegions(raft)));
 
 export const readOnly: RaftHandler = (_raft, session, _args, reply) => {
-  session.readMode = READ_MODE.stale;
-  session.staleMs = session.server.settings.number('raft-max-staleness');
+  raftClient(session).readMode = READ_MODE.stale;
+  raftClient(session).staleMs = session.server.settings.number('raft-max-staleness');
   reply.ok();
 };
 
 export const readWrite: RaftHandler = (_raft, session, _args, reply) => {
-  session.readMode = READ_MODE.standard;
+  raftClient(session).readMode = READ_MODE.standard;
   reply.ok();
 };

@@ -1,4 +1,5 @@
 /** What nodes store, and what they send to each other. */
+import type { ShardRange } from '../../../storage/shard/shard-range.ts';
 
 /** From 1, never reused. */
 export type NodeId = number;
@@ -43,12 +44,6 @@ export interface Round extends LogPosition {
 export interface Vote {
   readonly term: number;
   readonly votedFor: NodeId;
-}
-
-/** The shards from `first` up to, but without, `end`. */
-export interface ShardRange {
-  readonly first: number;
-  readonly end: number;
 }
 
 /** Describes the data after the round at `index`. Plain data, which JSON keeps. */

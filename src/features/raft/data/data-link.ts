@@ -5,10 +5,12 @@
 
 import { DOORBELL_WORDS, Doorbell } from '../../../../native-free-shm/doorbell.ts';
 import { systemClock } from '../../../env/clock.ts';
+import type { ProcessMemory } from '../../../server/main/process-memory.ts';
 import { JournalControl } from '../../../storage/journal/journal-control.ts';
 import type { JournalMemory } from '../../../storage/journal/journal-memory.ts';
-import { FIRST_WORKER, PROCESS, type SharedMemory } from '../../../storage/shard/shared-memory.ts';
-import type { Round, ShardRange } from '../core/raft-types.ts';
+import type { ShardRange } from '../../../storage/shard/shard-range.ts';
+import { FIRST_WORKER, PROCESS } from '../../../storage/shard/shared-memory.ts';
+import type { Round } from '../core/raft-types.ts';
 import { inSlices } from '../long-work.ts';
 import { RaftWords, type RegionDescription, type RegionWords, STATUS, TICKET } from '../raft-memory.ts';
 import type { DataPorts, RegionOutcome, RegionTask } from '../region-messages.ts';
@@ -35,11 +37,11 @@ export class DataLink {
   private lastId = 0;
   private readonly timer = setInterval(() => this.ringWaiters(), WAITERS_MS);
 
-  constructor({ shared, journal }: { shared: SharedMemory; journal: JournalMemory }, ports: DataPorts) {
+  constructor({ shared, journal, features }: Pick<ProcessMemory, 'shared' | 'journal' | 'features'>, ports: DataPorts) {
     this.journal = journal;
     this.control = new JournalControl(journal);
     this.ports = ports;
-    this.raft = new RaftWords(shared.raft!);
+    this.raft = new RaftWords(features.raft!);
     const words = new Int32Array(shared.process);
     this.doorbells = Array.from(
       { length: FIRST_WORKER + shared.mostWorkers },

@@ -7,6 +7,8 @@
 import { type Command, REACH } from '../../../engine/api/command.ts';
 import type { CommandContext } from '../../../engine/api/command-context.ts';
 import type { Session } from '../../../engine/api/session.ts';
+import type { ReplyLedger } from '../../../engine/dispatch/reply-ledger.ts';
+import { raftClient } from '../raft-client.ts';
 import { MODE, type RaftWords, READ_MODE } from '../raft-memory.ts';
 
 export const PLACE_WORDS = 3;
@@ -19,13 +21,14 @@ export const UNKNOWN_OUTCOME = Buffer.from(
   '-UNKNOWN The leader changed before the write was committed. It may or may not take effect\r\n',
 );
 
-export class DataReplies {
+export class DataReplies implements ReplyLedger {
+  readonly unknownOutcome = UNKNOWN_OUTCOME;
   /** The setting raft-reads, as a READ_MODE number. */
   standardMode: number = READ_MODE.index;
   /** The strictest mode of the batch. A leader serves the modes of followers by its lease. */
   readMode: number = READ_MODE.lease;
   /** How often this worker has failed the replies of a region. */
-  deposals = 0;
+  failures = 0;
   /** Numbers the batches. */
   batch = 1;
   /** By shard: the last batch that used it as the leader. By region: the last batch that needs no further proof of leadership. */
@@ -75,16 +78,26 @@ export class DataReplies {
   add(session: Session, start: number, end: number): void {
     const { shard, position } = this;
     this.shard = READ;
-    this.readMode = Math.min(this.readMode, session.readMode || this.standardMode);
+    this.readMode = Math.min(this.readMode, session.states.raft?.readMode || this.standardMode);
     if (end > start) this.addPlace(start, shard, position);
     if (shard < 0) return;
-    session.lastWriteShard = shard;
-    session.lastWritePosition = position;
+    const client = raftClient(session);
+    client.lastWriteShard = shard;
+    client.lastWritePosition = position;
     // the commit of this write proves that the node still led after the batch had arrived; with rules the reply may not wait for it
     if (this.ctx.rules === null) this.provedIn[this.raft.regionOfShard[shard]] = this.batch;
   }
 
-  addPlace(start: number, shard: number, position: number): void {
+  addLateExec(start: number): void {
+    this.readMode = READ_MODE.index;
+    this.addPlace(start, WIDE_WRITE, 0);
+  }
+
+  addPushes(start: number, end: number): void {
+    this.addPlace(start, PUSHES, end);
+  }
+
+  private addPlace(start: number, shard: number, position: number): void {
     const { places, count } = this;
     places[count] = start;
     places[count + 1] = shard;

@@ -6,6 +6,7 @@
  */
 import type { BatchEffects } from '../../../engine/dispatch/batch-effects.ts';
 import { replyEnd } from '../../../resp/reply-end.ts';
+import type { CommitWait } from '../../../server/net/commit-wait.ts';
 import type { HeldOutput } from '../../../server/net/outbox.ts';
 import type { Journal } from '../../../storage/journal/journal.ts';
 import { MODE, type RaftWords, READ_MODE, STATUS, TICKET } from '../raft-memory.ts';
@@ -25,14 +26,14 @@ export interface QuorumWaitsParts {
   countError: (line: Buffer) => void;
 }
 
-export class QuorumWaits {
+export class QuorumWaits implements CommitWait {
   private readonly replies: DataReplies;
   private readonly parts: QuorumWaitsParts;
   private hasNewTickets = false;
 
   constructor(parts: QuorumWaitsParts) {
     this.parts = parts;
-    this.replies = parts.batch.replies!;
+    this.replies = parts.batch.replies as DataReplies;
   }
 
   /** At the end of a batch: returns `stamps`, or a copy with the tickets that its reads need. */
@@ -86,7 +87,7 @@ export class QuorumWaits {
     return false;
   }
 
-  /** What leaves in place of an output whose stamps are lost. */
+  /** Replaces uncommitted replies with errors after a change of leader. */
   withoutLost({ bytes, start, places, stamps }: HeldOutput): Buffer {
     const isCommitted = stamps.every((shard, i) => i % 2 === 1 || shard < 0 || this.isMet(shard, stamps[i + 1]));
     const pieces: Buffer[] = [];

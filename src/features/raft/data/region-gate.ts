@@ -6,7 +6,7 @@
  * commits its own part. Function libraries belong to region 0.
  */
 
-import { type Command, REACH } from '../../../engine/api/command.ts';
+import { type Command, REACH, usesData } from '../../../engine/api/command.ts';
 import type { CommandContext } from '../../../engine/api/command-context.ts';
 import type { Session } from '../../../engine/api/session.ts';
 import { FLAG } from '../../../engine/api/spec.ts';
@@ -16,6 +16,7 @@ import type { ShardRouter } from '../../../engine/dispatch/shard-router.ts';
 import { Args } from '../../../resp/args.ts';
 import { sessionKey } from '../../../storage/keyspace/own-keys.ts';
 import { followerServes } from '../follower-reads.ts';
+import { raftClient } from '../raft-client.ts';
 import { MODE, type RaftWords, type RegionWords } from '../raft-memory.ts';
 
 /** Outcomes of `admit` that are not a region. */
@@ -25,10 +26,6 @@ const NO_KEYS = -3;
 
 const CHANGING_FLAGS = FLAG.write | FLAG.may_replicate;
 
-export function usesData(command: Command): boolean {
-  return command.run !== null || command.isScript || command.runsTransaction;
-}
-
 /** False: the transaction has only commands such as INFO and CONFIG. */
 function needsData({ multi, watched, onceNumber }: Session): boolean {
   return watched.length > 0 || onceNumber !== 0 || multi!.commands.some(usesData);
@@ -37,6 +34,8 @@ function needsData({ multi, watched, onceNumber }: Session): boolean {
 export class RegionGate {
   /** Commands on the whole keyspace use only the regions that this node serves, as cluster clients expect. Else they need all. */
   sharesKeyspace = false;
+  /** By region, while STATE.raft is set: 1 if the running command has been admitted there. */
+  readonly admitted: Uint8Array;
   private readonly raft: RaftWords;
   private readonly ctx: CommandContext;
   private readonly router: ShardRouter;
@@ -44,19 +43,20 @@ export class RegionGate {
 
   constructor(raft: RaftWords, { ctx, router }: Executor) {
     this.raft = raft;
+    this.admitted = new Uint8Array(ctx.spaces.length).fill(1);
     this.ctx = ctx;
     this.router = router;
   }
 
   /**
    * For a command of the right form that is about to run, not to be queued. Returns HERE, SEVERAL_REGIONS, or the region that this node cannot
-   * serve now. After HERE, `ctx.admitted` has the regions that the command may use.
+   * serve now. After HERE, `admitted` has the regions that the command may use.
    */
   admit(session: Session, command: Command, args: Args): number {
     const { multi } = session;
     const isExec = command.runsTransaction;
     if (!usesData(command) || (isExec && (multi === null || multi.aborted))) return HERE;
-    const { admitted } = this.ctx;
+    const { admitted } = this;
     const isOnce = session.onceNumber > 0;
     let flags = isExec ? multi!.gateFlags(command) : flagsWithScript(session.server.scripting, command, args);
     if (isOnce) flags |= FLAG.write;
@@ -87,7 +87,7 @@ export class RegionGate {
       const words = this.raft.regions[region];
       if (words.mode === MODE.paused) return region;
       if (this.serves(words, session, flags)) {
-        this.ctx.admitted[region] = 1;
+        this.admitted[region] = 1;
         hasAny = true;
       } else if (missing === HERE) missing = region;
     }
@@ -96,7 +96,10 @@ export class RegionGate {
 
   private serves(region: RegionWords, session: Session, flags: number): boolean {
     if (region.mode === MODE.leading) return true;
-    return (flags & CHANGING_FLAGS) === 0 && followerServes(this.raft, region, session, session.server.steadyMs());
+    return (
+      (flags & CHANGING_FLAGS) === 0 &&
+      followerServes(this.raft, region, raftClient(session), session.server.steadyMs())
+    );
   }
 
   private regionOfTransaction({ multi, watched }: Session): number {

@@ -20,9 +20,9 @@ import { RunningScripts } from '../../../server/threads/running-scripts.ts';
 import { DamageError } from '../../../storage/files/damage.ts';
 import { DataSetError } from '../../../storage/files/data-set.ts';
 import { Journal } from '../../../storage/journal/journal.ts';
+import type { ShardRange } from '../../../storage/shard/shard-range.ts';
 import { STATE } from '../../../storage/shard/shared-memory.ts';
-import type { ShardRange } from '../core/raft-types.ts';
-import { MODE, type RaftWords } from '../raft-memory.ts';
+import { MODE, RaftWords } from '../raft-memory.ts';
 import type { DataPorts, RegionOrder, RegionOutcome, RegionStep, RegionTask } from '../region-messages.ts';
 import { SAVE_LATER } from '../region-ports.ts';
 
@@ -48,7 +48,7 @@ export class RegionTasks {
   constructor(acceptor: Acceptor) {
     const { host, access, memory, supervisor } = acceptor;
     this.acceptor = acceptor;
-    this.raft = access.raft!;
+    this.raft = new RaftWords(acceptor.memory.features.raft!);
     this.journals = access.spaces.map((_, shard) => new Journal(memory.journal, shard, systemFiles));
     const [own, worker] = [new MessageChannel(), new MessageChannel()];
     this.ports = { acceptor: own.port2, worker: worker.port2 };

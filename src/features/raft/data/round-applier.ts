@@ -15,8 +15,8 @@ import {
 import type { Args } from '../../../resp/args.ts';
 import { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { RequestReader } from '../../../resp/request-reader.ts';
+import type { ShardRange } from '../../../storage/shard/shard-range.ts';
 import { SHARD_F64 } from '../../../storage/shard/shared-memory.ts';
-import type { ShardRange } from '../core/raft-types.ts';
 import { BadRoundError, partsOfRound, type RoundPart, timeOfRound } from '../data-round.ts';
 
 /** A shard's time follows the leader's clock by at most this much. Else one wrong clock would stop time in the whole group. */

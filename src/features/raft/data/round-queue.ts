@@ -73,7 +73,7 @@ export class RoundQueue {
   /** Runs under the latches of a round that is half applied. Reads that have passed the gate go back to it, and find no data here. */
   private hideRegion(): void {
     const { access } = this.worker;
-    const region = access.raft!.regions[this.orders[0].region];
+    const region = this.worker.server.features.raft!.regions[this.orders[0].region];
     region.isRepairing = true;
     region.mode = MODE.loading;
     access.renewGeneration();

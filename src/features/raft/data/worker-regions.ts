@@ -2,8 +2,9 @@
 import { pause } from '../../../env/pauses.ts';
 import { underAllLatchesSoon } from '../../../server/threads/all-latches.ts';
 import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
-import type { ShardRange } from '../core/raft-types.ts';
+import type { ShardRange } from '../../../storage/shard/shard-range.ts';
 import type { RegionStep } from '../region-messages.ts';
+import type { DataReplies } from './data-replies.ts';
 
 const POLL_MS = 1;
 
@@ -29,7 +30,7 @@ async function failWaiting(worker: WorkerThread, { first, end }: ShardRange): Pr
   pushes.catchUp();
   if (durability.journals.some((journal) => isInside(journal.shard) && journal.head() > journal.durable()))
     clients.dropPushesOf(isInside);
-  executor.batch.replies!.deposals++;
+  (executor.batch.replies as DataReplies).failures++;
   outbox.flushNow();
   outbox.release();
 }

@@ -1,5 +1,6 @@
+import type { ShardRange } from '../../../storage/shard/shard-range.ts';
 import type { RaftCore } from '../core/raft-core.ts';
-import type { Members, ShardRange } from '../core/raft-types.ts';
+import type { Members } from '../core/raft-types.ts';
 import type { RegionHost, RegionPorts } from '../region-ports.ts';
 
 /** What the parts of a driver see of their region. */

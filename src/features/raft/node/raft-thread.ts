@@ -9,8 +9,9 @@ import { stackOf } from '../../../server/threads/source-places.ts';
 import { StuckThreads } from '../../../server/worker/stuck-threads.ts';
 import { DamageError } from '../../../storage/files/damage.ts';
 import { ShardAccess } from '../../../storage/shard/shard-access.ts';
+import type { ShardRange } from '../../../storage/shard/shard-range.ts';
 import { ACCEPTOR } from '../../../storage/shard/shared-memory.ts';
-import type { NodeId, ShardRange, Timing } from '../core/raft-types.ts';
+import type { NodeId, Timing } from '../core/raft-types.ts';
 import { DataLink } from '../data/data-link.ts';
 import { betweenSlices } from '../long-work.ts';
 import { RaftWords } from '../raft-memory.ts';
@@ -62,7 +63,7 @@ export class RaftThread implements RegionHost {
     this.stores = new NodeStores(data.folder, identity, this.settings);
     this.network = new NodeNetwork(this);
     this.dataLink = new DataLink(memory, data.ports);
-    this.words = new RaftWords(memory.shared.raft!);
+    this.words = new RaftWords(memory.features.raft!);
     // it takes no latch, so it needs no thread number of its own
     this.stuckThreads = new StuckThreads(new ShardAccess(memory.shared, ACCEPTOR, ACCEPTOR), this.settings);
   }

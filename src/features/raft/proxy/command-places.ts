@@ -1,7 +1,6 @@
 /** Which member runs a command. Commands that are not named here and use no data run at the client's node: CONFIG, SHUTDOWN, ACL, INFO … */
-import type { Command } from '../../../engine/api/command.ts';
+import { type Command, usesData } from '../../../engine/api/command.ts';
 import { FLAG } from '../../../engine/api/spec.ts';
-import { usesData } from '../data/region-gate.ts';
 
 /** From `subscribe` on, the relay has work even at a node that leads all regions. */
 export const PLACE = {

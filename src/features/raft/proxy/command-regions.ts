@@ -1,6 +1,6 @@
 /** Finds the region whose leader a command needs. */
 import { redirectsByMoved } from '../../../config/settings-raft.ts';
-import type { Command } from '../../../engine/api/command.ts';
+import { type Command, usesData } from '../../../engine/api/command.ts';
 import { mayRun } from '../../../engine/api/permission.ts';
 import type { Session } from '../../../engine/api/session.ts';
 import { refuseToSubscriber } from '../../../engine/dispatch/gate.ts';
@@ -8,7 +8,8 @@ import { Args } from '../../../resp/args.ts';
 import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
 import { slotOf } from '../../../storage/keyspace/slot.ts';
 import { BUSY_BITS } from '../../../storage/shard/shared-memory.ts';
-import { HERE, type RegionGate, usesData } from '../data/region-gate.ts';
+import { HERE, type RegionGate } from '../data/region-gate.ts';
+import { raftClient } from '../raft-client.ts';
 import { MODE, type RaftWords, READ_MODE } from '../raft-memory.ts';
 import { PLACE } from './command-places.ts';
 import type { LeaderRequests } from './leader-requests.ts';
@@ -30,10 +31,10 @@ export class CommandRegions {
   private readonly raft: RaftWords;
   private readonly gate: RegionGate;
 
-  constructor(worker: WorkerThread) {
+  constructor(worker: WorkerThread, gate: RegionGate) {
     this.worker = worker;
-    this.raft = worker.server.raft!;
-    this.gate = worker.dispatcher.regionGate!;
+    this.raft = worker.server.features.raft!;
+    this.gate = gate;
     worker.settings.onChange(() => {
       this.redirects = this.gate.sharesKeyspace = redirectsByMoved(worker.settings);
     });
@@ -52,11 +53,11 @@ export class CommandRegions {
     // SCRIPT KILL is meant for a slow script of this node
     if (place >= PLACE.leader) return (bits & BUSY_BITS) !== 0 ? HERE : this.withoutKeys(place);
     const isBound = requests !== undefined && (requests.watch === 'open' || requests.snapshot === 'open');
-    const { readMode } = session;
+    const { readMode } = raftClient(session);
     // a stale read after WATCH would miss a change that EXEC does not see either
-    if (isBound || place === PLACE.watch) session.readMode = READ_MODE.standard;
+    if (isBound || place === PLACE.watch) raftClient(session).readMode = READ_MODE.standard;
     const region = this.gate.admit(session, command, args);
-    session.readMode = readMode;
+    raftClient(session).readMode = readMode;
     if (region >= 0) return region;
     // also for CROSSSLOT, which the node with the watch then answers
     return isBound && !this.leads(requests.region) ? requests.region : HERE;

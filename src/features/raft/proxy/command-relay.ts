@@ -3,16 +3,17 @@
 import type { Command } from '../../../engine/api/command.ts';
 import { areSynced, endStamps } from '../../../engine/api/journal-stamps.ts';
 import type { Session } from '../../../engine/api/session.ts';
-import { ANSWERED } from '../../../engine/dispatch/command-replies.ts';
-import { LATER, type Relay, RUNS_HERE } from '../../../engine/dispatch/dispatcher.ts';
+import { ANSWERED, LATER, RUN, type Verdict } from '../../../engine/api/verdict.ts';
 import { isPaused } from '../../../engine/dispatch/gate.ts';
 import { COUNTER } from '../../../engine/stats/server-counters.ts';
 import type { Args } from '../../../resp/args.ts';
 import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
 import { STATE } from '../../../storage/shard/shared-memory.ts';
 import { NOBODY } from '../core/raft-types.ts';
-import { HERE } from '../data/region-gate.ts';
+import type { Relay } from '../data/raft-placement.ts';
+import { HERE, type RegionGate } from '../data/region-gate.ts';
 import { dataAgeMs, isReachable, leaderOf, openRegions, ownId } from '../group-view.ts';
+import { raftClient } from '../raft-client.ts';
 import { MODE, type RaftWords, READ_MODE, STATUS } from '../raft-memory.ts';
 import { LINK_STATE } from '../relayed.ts';
 import { mayLeaveInTransaction, PLACE, placeOf } from './command-places.ts';
@@ -40,16 +41,16 @@ export class CommandRelay implements Relay {
   private readonly clients = new Map<Session, RelayedClient>();
   private isSubscribing = false;
 
-  constructor(worker: WorkerThread) {
+  constructor(worker: WorkerThread, gate: RegionGate) {
     this.worker = worker;
-    this.raft = worker.server.raft!;
+    this.raft = worker.server.features.raft!;
     this.places = Uint8Array.from(worker.commands.byId, placeOf);
-    this.regions = new CommandRegions(worker);
+    this.regions = new CommandRegions(worker, gate);
     this.changes = new GroupChanges(worker);
-    worker.dispatcher.relay = this;
     worker.pushes.onSubscription = (listener, topic, name, isOn) => {
       const session = worker.clients.find(listener.id);
-      if (session?.linkState === LINK_STATE.none) this.clientOf(session).noteSubscription(topic, name, isOn);
+      if (session !== null && raftClient(session).linkState === LINK_STATE.none)
+        this.clientOf(session).noteSubscription(topic, name, isOn);
     };
     worker.host.atExit(() => {
       for (const client of this.clients.values()) client.end();
@@ -73,21 +74,22 @@ export class CommandRelay implements Relay {
     return this.clients.get(session) ?? new RelayedClient(this.worker, session, this.clients);
   }
 
-  take(session: Session, command: Command | null, args: Args, bits: number): number {
-    const isUsual = (bits & STATE.raft) === 0 && session.relayed === null && session.linkState !== LINK_STATE.refused;
-    if (isUsual && command !== null && this.places[command.id] < PLACE.subscribe) return RUNS_HERE;
-    if (this.isSubscribing) return RUNS_HERE;
+  take(session: Session, command: Command | null, args: Args, bits: number): Verdict {
+    const { relayed, linkState } = raftClient(session);
+    const isUsual = (bits & STATE.raft) === 0 && relayed === null && linkState !== LINK_STATE.refused;
+    if (isUsual && command !== null && this.places[command.id] < PLACE.subscribe) return RUN;
+    if (this.isSubscribing) return RUN;
     const client = this.clients.get(session);
     const outcome = this.decide(session, client, command, args, bits);
     if (client === undefined || session.parked) return outcome;
     client.waitsSinceMs = 0;
     client.stamps = null;
-    if (outcome === RUNS_HERE) client.requests.mayHaveChanged = true;
+    if (outcome === RUN) client.requests.mayHaveChanged = true;
     return outcome;
   }
 
   /** The region has changed since `take`, or the command must not leave this node. */
-  retry(session: Session, command: Command, args: Args): number {
+  retry(session: Session, command: Command, args: Args): Verdict {
     if (this.places[command.id] === PLACE.local) return this.refuse(session, command, ONLY_AT_LEADER);
     return this.clientOf(session).park(args, POLL_MS);
   }
@@ -98,9 +100,9 @@ export class CommandRelay implements Relay {
     command: Command | null,
     args: Args,
     bits: number,
-  ): number {
+  ): Verdict {
     const { reply, executor } = this.worker;
-    if (session.linkState === LINK_STATE.refused) return this.refuseLink(session);
+    if (raftClient(session).linkState === LINK_STATE.refused) return this.refuseLink(session);
     if (command === null && !client?.isBusy && args.equalsIgnoreCase(0, STEP)) {
       if (executor.ctx.inScript) return LATER;
       runStep(session, args, reply);
@@ -112,7 +114,7 @@ export class CommandRelay implements Relay {
       (bits & STATE.loading) !== 0 ||
       !isWellFormed(session, command, args)
     )
-      return client?.isBusy ? client.park(args) : RUNS_HERE;
+      return client?.isBusy ? client.park(args) : RUN;
     const place = this.places[command.id];
     const region = this.regions.find(session, client?.requests, command, place, args, bits);
     if (client?.isBusy && !this.mayFollow(client, region)) return client.park(args);
@@ -123,7 +125,7 @@ export class CommandRelay implements Relay {
     )
       return this.clientOf(session).park(args, RETRY_MS);
     const outcome = this.checkHeldState(session, client, command, args, region === HERE);
-    if (outcome !== RUNS_HERE) return outcome;
+    if (outcome !== RUN) return outcome;
     return region === HERE
       ? this.runHere(session, command, place, args)
       : this.sendAway(session, command, args, region);
@@ -139,18 +141,18 @@ export class CommandRelay implements Relay {
     return this.raft.regions[region].status[STATUS.leader];
   }
 
-  /** Watches and snapshots are at one node. A command that runs at another one must not ignore them. RUNS_HERE: it may go on. */
+  /** Watches and snapshots are at one node. A command that runs at another one must not ignore them. RUN: it may go on. */
   private checkHeldState(
     session: Session,
     client: RelayedClient | undefined,
     command: Command,
     args: Args,
     isHere: boolean,
-  ): number {
+  ): Verdict {
     const place = this.places[command.id];
     const watch = client?.requests.watch ?? 'none';
     const snapshot = client?.requests.snapshot ?? 'none';
-    const isOwn = session.linkState === LINK_STATE.none;
+    const isOwn = raftClient(session).linkState === LINK_STATE.none;
     const lostSnapshot = snapshot === 'lost' || (isHere ? snapshot === 'open' : isOwn && session.past !== null);
     if (lostSnapshot && place >= PLACE.data && place <= PLACE.snapshot) {
       if (client?.isBusy) return client.park(args);
@@ -159,7 +161,7 @@ export class CommandRelay implements Relay {
       session.closePast();
     }
     const lostWatch = watch === 'lost' || (isHere ? watch === 'open' : isOwn && session.watched.length > 0);
-    if (!command.runsTransaction || !lostWatch) return RUNS_HERE;
+    if (!command.runsTransaction || !lostWatch) return RUN;
     const { reply, dispatcher } = this.worker;
     const start = reply.pos;
     if (session.onceNumber !== 0) return this.refuse(session, command, WATCH_LOST);
@@ -171,8 +173,8 @@ export class CommandRelay implements Relay {
 
   // ---- commands that run here
 
-  private runHere(session: Session, command: Command, place: number, args: Args): number {
-    if (place === PLACE.subscribe && session.linkState === LINK_STATE.none)
+  private runHere(session: Session, command: Command, place: number, args: Args): Verdict {
+    if (place === PLACE.subscribe && raftClient(session).linkState === LINK_STATE.none)
       return this.subscribe(session, command, args);
     if (place === PLACE.token) {
       const { journals } = session.server;
@@ -183,12 +185,12 @@ export class CommandRelay implements Relay {
       client.stamps = null;
     }
     const waits = place === PLACE.discovery && openRegions(this.raft).some(({ number }) => !this.hasLeader(number));
-    return waits && this.mayWait(session, 'raft-wait') ? this.clientOf(session).park(args, RETRY_MS) : RUNS_HERE;
+    return waits && this.mayWait(session, 'raft-wait') ? this.clientOf(session).park(args, RETRY_MS) : RUN;
   }
 
   /** Do this node's commit indexes cover the writes of a connection? Those of a follower lag, and those of a new region begin at 0. */
   private knowsCommits(session: Session, client: RelayedClient): boolean {
-    const wroteOnlyHere = !session.hasUsedOtherNode && session.linkState === LINK_STATE.none;
+    const wroteOnlyHere = !raftClient(session).hasUsedOtherNode && raftClient(session).linkState === LINK_STATE.none;
     const sinceMs = wroteOnlyHere ? -Infinity : client.waitsSinceMs || Infinity;
     return openRegions(this.raft).every(
       ({ mode, status }) => mode === MODE.leading || status[STATUS.freshAtMs] > sinceMs,
@@ -196,7 +198,7 @@ export class CommandRelay implements Relay {
   }
 
   /** After its reply the client must get every message, so the reply waits for the other members. */
-  private subscribe(session: Session, command: Command, args: Args): number {
+  private subscribe(session: Session, command: Command, args: Args): Verdict {
     const { reply, dispatcher } = this.worker;
     const start = reply.pos;
     this.isSubscribing = true;
@@ -211,10 +213,10 @@ export class CommandRelay implements Relay {
 
   // ---- commands that cannot run here
 
-  private sendAway(session: Session, command: Command, args: Args, region: number): number {
+  private sendAway(session: Session, command: Command, args: Args, region: number): Verdict {
     const leader = leaderOf(this.raft, region);
     const leadsSoon = leader?.id === ownId(this.raft);
-    if (session.linkState !== LINK_STATE.none && !leadsSoon) return this.refuseLink(session);
+    if (raftClient(session).linkState !== LINK_STATE.none && !leadsSoon) return this.refuseLink(session);
     const client = this.clientOf(session);
     if (!leadsSoon && this.catchesUp(session, client, command, region)) return client.park(args, POLL_MS);
     const slot = this.regions.redirects ? this.regions.slotOf(session, command, args) : -1;
@@ -232,14 +234,14 @@ export class CommandRelay implements Relay {
     }
     counters[COUNTER.relayedCommands]++;
     session.lastCommand = command.id;
-    session.hasUsedOtherNode ||= place === PLACE.data || command.isWrite;
+    raftClient(session).hasUsedOtherNode ||= place === PLACE.data || command.isWrite;
     client.send(command, place, args, region);
     return ANSWERED;
   }
 
   /** A read AFTER a token waits for a follower that is in touch with the leader. */
   private catchesUp(session: Session, client: RelayedClient, command: Command, region: number): boolean {
-    if (session.readMode !== READ_MODE.after || this.places[command.id] !== PLACE.data || !client.isNeutral)
+    if (raftClient(session).readMode !== READ_MODE.after || this.places[command.id] !== PLACE.data || !client.isNeutral)
       return false;
     if (((session.multi?.gateFlags(command) ?? command.flagBits) & CHANGES) !== 0) return false;
     const ageMs = dataAgeMs(this.raft.regions[region], session.server.steadyMs());
@@ -262,7 +264,7 @@ export class CommandRelay implements Relay {
     return this.leaderId(region) !== NOBODY && isReachable(this.raft, this.leaderId(region));
   }
 
-  private awaitLeader(session: Session, command: Command, args: Args): number {
+  private awaitLeader(session: Session, command: Command, args: Args): Verdict {
     const client = this.clientOf(session);
     const nowMs = session.server.steadyMs();
     if (client.isBusy) return client.park(args);
@@ -280,7 +282,7 @@ export class CommandRelay implements Relay {
     return nowMs - client.waitsSinceMs < this.worker.settings.number(limit);
   }
 
-  private refuse(session: Session, command: Command, error: string): number {
+  private refuse(session: Session, command: Command, error: string): Verdict {
     const { dispatcher, reply } = this.worker;
     // cluster clients must see these codes, not EXECABORT
     const isBare = command.runsTransaction && /^(MOVED|CLUSTERDOWN|TRYAGAIN) /.test(error);
@@ -289,9 +291,9 @@ export class CommandRelay implements Relay {
   }
 
   /** A link is never passed on, so there are no chains or loops. Its node finds the leader. */
-  private refuseLink(session: Session): number {
-    session.linkState = LINK_STATE.refused;
-    this.worker.reply.error(notLeaderError(session.linkNonce));
+  private refuseLink(session: Session): Verdict {
+    raftClient(session).linkState = LINK_STATE.refused;
+    this.worker.reply.error(notLeaderError(raftClient(session).linkNonce));
     return ANSWERED;
   }
 }

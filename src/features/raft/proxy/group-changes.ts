@@ -4,6 +4,7 @@ import type { Timer } from '../../../env/host.ts';
 import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
 import type { Member } from '../core/raft-types.ts';
 import { leaderOf } from '../group-view.ts';
+import { raftClient } from '../raft-client.ts';
 import { type RaftWords, STATUS } from '../raft-memory.ts';
 import { LINK_STATE } from '../relayed.ts';
 
@@ -18,7 +19,7 @@ export class GroupChanges {
 
   constructor(worker: WorkerThread) {
     this.worker = worker;
-    this.raft = worker.server.raft!;
+    this.raft = worker.server.features.raft!;
     this.seen = new Float64Array(3 * this.raft.regions.length);
     this.master = leaderOf(this.raft);
   }
@@ -63,7 +64,7 @@ export class GroupChanges {
     pushes.announce('+switch-master', text, ({ id }) => {
       const session = clients.find(id);
       // clients of other members hear it from their own node
-      return session?.linkState === LINK_STATE.none && session.createdMs <= changedMs;
+      return session !== null && raftClient(session).linkState === LINK_STATE.none && session.createdMs <= changedMs;
     });
   }
 }

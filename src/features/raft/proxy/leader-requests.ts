@@ -96,7 +96,7 @@ export class LeaderRequests implements LinkEvents {
 
   private readonly advance = (): void => {
     const { queue } = this;
-    const raft = this.worker.server.raft!;
+    const raft = this.worker.server.features.raft!;
     this.isScheduled = false;
     if (this.session.peer === null) return;
     const leader = leaderOf(raft, this.region);
@@ -126,7 +126,7 @@ export class LeaderRequests implements LinkEvents {
       settings.number('raft-election-timeout'),
       leader === null ? settings.number('raft-wait') : 0,
     );
-    const isGone = leader !== null && !isReachable(server.raft!, this.link!.member.id);
+    const isGone = leader !== null && !isReachable(server.features.raft!, this.link!.member.id);
     this.silentMs = this.isClientSlow ? nowMs : Math.min(this.silentMs, nowMs);
     this.goneMs = isGone ? Math.max(Math.min(this.goneMs, nowMs), this.silentMs) : NEVER;
     if (nowMs - this.silentMs > graceMs || nowMs - this.goneMs > UNREACHABLE_GRACE_MS) this.ended(BROKEN);
@@ -173,7 +173,7 @@ export class LeaderRequests implements LinkEvents {
     this.silentMs = NEVER;
     this.flush();
     this.regulate();
-    if (this.link?.member.id === ownId(this.worker.server.raft!)) this.schedule();
+    if (this.link?.member.id === ownId(this.worker.server.features.raft!)) this.schedule();
     this.onProgress();
   }
 

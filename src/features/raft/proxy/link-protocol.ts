@@ -12,13 +12,14 @@ import { createHmac } from 'node:crypto';
 import type { Session } from '../../../engine/api/session.ts';
 import type { TrackingOptions } from '../../../engine/pubsub/tracking-clients.ts';
 import type { NodeId } from '../core/raft-types.ts';
+import { raftClient } from '../raft-client.ts';
 import { READ_MODE } from '../raft-memory.ts';
 
 export const STEP = 'skein-relay';
 const LONGEST_NAME = 256;
 
 /** What the other member must know of a client. */
-export interface ClientState {
+export interface LinkedState {
   readonly addr: string;
   readonly isUnixSocket: boolean;
   readonly user: string;
@@ -48,11 +49,12 @@ export function passwordMarks(secret: string, hashes: readonly string[]): string
   return hashes.map((hash) => sign(secret, 'password', hash));
 }
 
-export function stateOf(session: Session): ClientState {
-  const { addr, isUnixSocket, user, resp, db, noTouch, readMode, tracking } = session;
+export function stateOf(session: Session): LinkedState {
+  const { addr, isUnixSocket, user, resp, db, noTouch, tracking } = session;
+  const { readMode } = raftClient(session);
   return {
     ...{ addr, isUnixSocket, resp, db, noTouch, user: user.name, name: session.name.slice(0, LONGEST_NAME) },
-    passwords: passwordMarks(session.server.raft!.node.read()?.secret ?? '', user.passwords),
+    passwords: passwordMarks(session.server.features.raft!.node.read()?.secret ?? '', user.passwords),
     readMode: readMode >= READ_MODE.stale ? READ_MODE.standard : readMode,
     tracking: resp === 3 && tracking?.redirect === 0 ? tracking : null,
   };
@@ -61,11 +63,6 @@ export function stateOf(session: Session): ClientState {
 /** This command and all later ones of the link have not run. A script cannot forge the error, because it does not know the nonce. */
 export function notLeaderError(nonce: string): string {
   return `NOTLEADER ${nonce}`;
-}
-
-/** The last words on a link whose reply has exceeded the output limit. Sending the command again would have the same result. */
-export function outputLimitError(nonce: string): string {
-  return `OUTPUTLIMIT ${nonce}`;
 }
 
 /** Words have one character per byte. */

@@ -7,17 +7,18 @@ import type { Session } from '../../../engine/api/session.ts';
 import { randomHex } from '../../../env/random.ts';
 import { Args } from '../../../resp/args.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
+import { raftClient } from '../raft-client.ts';
 import { LINK_STATE } from '../relayed.ts';
-import { type ClientState, passwordMarks, proofOf } from './link-protocol.ts';
+import { type LinkedState, passwordMarks, proofOf } from './link-protocol.ts';
 
 const NO_MEMBER = 'NOTMEMBER Only members of the group may pass on a client';
 
 export function runStep(session: Session, args: Args, reply: ReplyWriter): void {
   const step = args.count > 1 ? args.text(1) : '';
   // a client cannot reach this through a link: its own node answers unknown commands
-  if (step === 'challenge') reply.simple((session.linkNonce = randomHex(16)));
+  if (step === 'challenge') reply.simple((raftClient(session).linkNonce = randomHex(16)));
   else if (step === 'adopt' && args.count === 4) adopt(session, args, reply);
-  else if (session.linkState === LINK_STATE.none) reply.error(NO_MEMBER);
+  else if (raftClient(session).linkState === LINK_STATE.none) reply.error(NO_MEMBER);
   else if (step === 'multi') session.beginMulti();
   else if (step === 'rejected' && args.count === 3) queueRejection(session, args.text(2), reply);
   else if (step === 'rights') takeRights(session, args.text(2));
@@ -29,8 +30,10 @@ export function runStep(session: Session, args: Args, reply: ReplyWriter): void 
 
 /** `text` has the client's rights at its own node, and is empty if it may do everything there. */
 function takeRights(session: Session, text: string): void {
-  if (text === '') session.linkRights = null;
-  else if (text !== session.linkRights?.text) session.linkRights = { text, user: session.user.withRights(text) };
+  const client = raftClient(session);
+  if (text === '') client.linkRights = null;
+  else if (text !== client.linkRights?.text) client.linkRights = { text, user: session.user.withRights(text) };
+  session.scriptUser = client.linkRights?.user ?? null;
 }
 
 /** Queues a command that does nothing, and for which EXEC replies with `error`. */
@@ -43,11 +46,11 @@ function queueRejection({ multi, server }: Session, error: string, reply: ReplyW
 }
 
 function adopt(session: Session, args: Args, reply: ReplyWriter): void {
-  const node = session.server.raft!.node.read();
-  if (node === null || session.linkNonce === '') return reply.error(NO_MEMBER);
-  const proof = Buffer.from(proofOf(node.secret, session.linkNonce, node.id, args.text(3)));
+  const node = session.server.features.raft!.node.read();
+  if (node === null || raftClient(session).linkNonce === '') return reply.error(NO_MEMBER);
+  const proof = Buffer.from(proofOf(node.secret, raftClient(session).linkNonce, node.id, args.text(3)));
   if (args.length(2) !== proof.length || !timingSafeEqual(args.bytes(2), proof)) return reply.error(NO_MEMBER);
-  const state = JSON.parse(Buffer.from(args.text(3), 'base64').toString()) as ClientState;
+  const state = JSON.parse(Buffer.from(args.text(3), 'base64').toString()) as LinkedState;
   const refusal = refusalOf(session, state, node.secret);
   if (refusal !== null) return reply.error(refusal);
   takeState(session, state);
@@ -57,7 +60,7 @@ function adopt(session: Session, args: Args, reply: ReplyWriter): void {
 }
 
 /** The client gets no more than it would get if it connected to this node itself. */
-function refusalOf({ server }: Session, state: ClientState, secret: string): string | null {
+function refusalOf({ server }: Session, state: LinkedState, secret: string): string | null {
   const { users, settings } = server;
   if (settings.flag('protected-mode') && users.isOpen && !isLocal(state))
     return 'DENIED The leader runs in protected mode, and this client is not local';
@@ -67,17 +70,17 @@ function refusalOf({ server }: Session, state: ClientState, secret: string): str
   return `NOPERM The leader has no enabled user '${state.user}' with the same password`;
 }
 
-function takeState(session: Session, state: ClientState): void {
+function takeState(session: Session, state: LinkedState): void {
   const { users, clients } = session.server;
   const { record } = session;
-  if (session.linkState === LINK_STATE.none) session.linkState = LINK_STATE.open;
+  if (raftClient(session).linkState === LINK_STATE.none) raftClient(session).linkState = LINK_STATE.open;
   session.authenticated = true;
   session.user = users.find(state.user)!;
   session.addr = state.addr;
   session.resp = state.resp;
   session.db = state.db;
   session.noTouch = state.noTouch;
-  session.readMode = state.readMode;
+  raftClient(session).readMode = state.readMode;
   setClientName(session, state.name);
   clients.setUser(record, session.user.name, session.user.number);
   clients.setResp(record, state.resp);
@@ -85,7 +88,7 @@ function takeState(session: Session, state: ClientState): void {
 }
 
 /** False: there is no memory for the client's prefixes. */
-function takeTracking(session: Session, state: ClientState): boolean {
+function takeTracking(session: Session, state: LinkedState): boolean {
   if (session.tracking !== null && session.tracking.broadcast !== state.tracking?.broadcast) clearTracking(session);
   if (state.tracking === null) return true;
   const tracking = session.server.pushes.tracking.start(session, state.tracking);

@@ -8,7 +8,8 @@ import { readClientMaterial } from '../../../server/net/tls-material.ts';
 import { UnparsedInput } from '../../../server/net/unparsed-input.ts';
 import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
 import type { Member } from '../core/raft-types.ts';
-import { type ClientState, frameOf, notLeaderError, outputLimitError, proofOf, STEP } from './link-protocol.ts';
+import { outputLimitError } from '../relayed.ts';
+import { frameOf, type LinkedState, notLeaderError, proofOf, STEP } from './link-protocol.ts';
 
 const HANDSHAKE_MS = 5000;
 const KEEP_ALIVE_MS = 5000;
@@ -49,7 +50,7 @@ export class MemberLink {
   private state: string;
   private readonly client: Session;
 
-  constructor(worker: WorkerThread, member: Member, client: Session, state: ClientState, events: LinkEvents) {
+  constructor(worker: WorkerThread, member: Member, client: Session, state: LinkedState, events: LinkEvents) {
     this.client = client;
     this.worker = worker;
     this.member = member;
@@ -87,7 +88,7 @@ export class MemberLink {
   }
 
   /** For a ready link that expects no reply. If the state is new, the link is not ready until the member has taken it. */
-  update(state: ClientState): void {
+  update(state: LinkedState): void {
     const text = JSON.stringify(state);
     if (text === this.state) return;
     this.state = text;
@@ -100,7 +101,7 @@ export class MemberLink {
   }
 
   private sendState(): void {
-    const secret = this.worker.server.raft!.node.read()?.secret ?? '';
+    const secret = this.worker.server.features.raft!.node.read()?.secret ?? '';
     const state = Buffer.from(this.state).toString('base64');
     this.phase = 'adopt';
     this.send(frameOf([STEP, 'adopt', proofOf(secret, this.nonce, this.member.id, state), state]));

@@ -4,12 +4,13 @@ import type { Command } from '../../../engine/api/command.ts';
 import { REPLY_MODE } from '../../../engine/api/reply-mode.ts';
 import type { Session } from '../../../engine/api/session.ts';
 import { FLAG } from '../../../engine/api/spec.ts';
-import { PARKED } from '../../../engine/dispatch/command-replies.ts';
+import { PARKED } from '../../../engine/api/verdict.ts';
 import { refuseInExec } from '../../../engine/dispatch/rights.ts';
 import type { Timer } from '../../../env/host.ts';
 import { Args } from '../../../resp/args.ts';
 import { parseLong } from '../../../resp/numbers.ts';
 import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
+import { raftClient } from '../raft-client.ts';
 import type { Relayed } from '../relayed.ts';
 import { PLACE } from './command-places.ts';
 import { LeaderRequests } from './leader-requests.ts';
@@ -52,7 +53,7 @@ export class RelayedClient implements Relayed {
     this.session = session;
     this.all = all.set(session, this);
     this.requests = new LeaderRequests(worker, session, this.continue);
-    session.relayed = this;
+    raftClient(session).relayed = this;
   }
 
   // ---- Relayed
@@ -86,7 +87,7 @@ export class RelayedClient implements Relayed {
     this.requests.closeLink();
     this.subscriptions?.close();
     this.timer?.close();
-    this.parked = this.held = this.session.relayed = null;
+    this.parked = this.held = raftClient(this.session).relayed = null;
     this.all.delete(this.session);
   }
 
@@ -115,7 +116,7 @@ export class RelayedClient implements Relayed {
   /** Must not be called during a batch. */
   readonly continue = (): void => {
     const { session, requests, lastWords } = this;
-    if (session.relayed !== this) return;
+    if (raftClient(session).relayed !== this) return;
     if (this.held !== null) this.releaseHeld(this.held);
     else if (this.isParked) this.dispatchParked();
     if (requests.queue.count > 0) return;
@@ -126,7 +127,12 @@ export class RelayedClient implements Relayed {
     // a connection that ends or moves has waited for this
     session.peer?.onOutputSent();
     const isUsed = this.isParked || this.held !== null || requests.hasLink || this.subscriptions !== null;
-    if (!isUsed && this.isNeutral && session.relayed === this && this.worker.server.steadyMs() >= this.failsUntilMs)
+    if (
+      !isUsed &&
+      this.isNeutral &&
+      raftClient(session).relayed === this &&
+      this.worker.server.steadyMs() >= this.failsUntilMs
+    )
       this.end();
   };
 

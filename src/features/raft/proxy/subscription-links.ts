@@ -39,7 +39,7 @@ export class SubscriptionLinks {
 
   constructor(worker: WorkerThread, session: Session, onProgress: () => void) {
     this.worker = worker;
-    this.raft = worker.server.raft!;
+    this.raft = worker.server.features.raft!;
     this.session = session;
     this.onProgress = onProgress;
     this.connect();

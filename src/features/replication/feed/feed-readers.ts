@@ -1,7 +1,7 @@
 /** Answers FEED READ for the clients of one thread, and keeps those that wait for changes. */
 
 import type { Session } from '../../../engine/api/session.ts';
-import type { BlockedCommand, FeedClients } from '../../../engine/api/waiting.ts';
+import type { BlockedCommand } from '../../../engine/api/waiting.ts';
 import type { BatchEffects } from '../../../engine/dispatch/batch-effects.ts';
 import type { BlockedClients } from '../../../engine/dispatch/blocked-clients.ts';
 import { refuseByRights } from '../../../engine/dispatch/rights.ts';
@@ -9,7 +9,7 @@ import type { Args } from '../../../resp/args.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import type { FeedRead } from './feed-read.ts';
 
-export class FeedReaders implements FeedClients {
+export class FeedReaders {
   private readonly blocked: BlockedClients;
   private readonly batch: BatchEffects;
   private readonly worker: number;
@@ -23,6 +23,7 @@ export class FeedReaders implements FeedClients {
     this.worker = worker;
   }
 
+  /** Replies, or blocks the client until `read` finds something. With `timeoutMs` 0 it has no timeout; with null it does not block. */
   read(session: Session, args: Args, read: FeedRead, timeoutMs: number | null, reply: ReplyWriter): void {
     if (read.advance() || timeoutMs === null) return this.answer(session, read, reply);
     const { replication } = session.server;

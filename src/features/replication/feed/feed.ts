@@ -15,7 +15,7 @@ const POSITION = /^([0-9a-f]{40})-(\d{1,16})$/;
 const MOST_POSITION_BYTES = 57;
 
 export function feedRead(session: Session, args: Args, reply: ReplyWriter): void {
-  const { replication, commands, feedReaders } = session.server;
+  const { replication, commands, features } = session.server;
   const pattern = new GlobPattern();
   let count = Number.POSITIVE_INFINITY;
   let timeoutMs: number | null = null;
@@ -32,7 +32,7 @@ export function feedRead(session: Session, args: Args, reply: ReplyWriter): void
   const from = args.length(2) > MOST_POSITION_BYTES ? null : positionOf(args.text(2), replication);
   if (from === null) return reply.error(FEED_ERROR.malformed);
   const read = new FeedRead(replication, from, new FeedChanges(commands, pattern), count);
-  feedReaders.read(session, args, read, session.isExecuting ? null : timeoutMs, reply);
+  features.replication!.readers.read(session, args, read, session.isExecuting ? null : timeoutMs, reply);
 }
 
 function positionOf(text: string, log: StreamLog): FeedPosition | null {

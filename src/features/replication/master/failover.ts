@@ -10,10 +10,10 @@ import type { SettingsStore } from '../../../config/settings-store.ts';
 import type { Log } from '../../../engine/stats/log.ts';
 import type { Host } from '../../../env/host.ts';
 import type { ClientPause } from '../../../server/main/pause-switch.ts';
-import type { FailoverOrder } from '../../../server/threads/thread-messages.ts';
 import { FAILOVER } from '../../../storage/backlog/replication-memory.ts';
 import type { StreamLog } from '../../../storage/backlog/stream-log.ts';
 import type { ReplicaRole } from '../replica/replica-role.ts';
+import type { FailoverOrder } from '../sync-messages.ts';
 
 const POLL_MS = 1;
 

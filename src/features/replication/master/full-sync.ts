@@ -14,10 +14,10 @@ import type { Host } from '../../../env/host.ts';
 import { type Cut, type Snapshots, WORKING_NAME } from '../../../server/persistence/snapshots.ts';
 import type { SaveFile, SavePipe, SaveResult } from '../../../server/threads/background-tasks.ts';
 import type { Supervisor } from '../../../server/threads/supervisor.ts';
-import type { SyncStep, WaitingReplica } from '../../../server/threads/thread-messages.ts';
 import type { StreamLog } from '../../../storage/backlog/stream-log.ts';
 import type { ShardAccess } from '../../../storage/shard/shard-access.ts';
 import { LOADING_BITS, NOTIFY, PROCESS } from '../../../storage/shard/shared-memory.ts';
+import type { SyncStep, WaitingReplica } from '../sync-messages.ts';
 
 const FILE_NAME = `temp-repl-${process.pid}.rdb`;
 const PIPE_BYTES = 4 * 2 ** 20;

@@ -1,6 +1,6 @@
 /** Decides when the replicas that wait get a snapshot, and which of them share it. On the acceptor. */
-import type { WaitingReplica } from '../../../server/threads/thread-messages.ts';
 import { STATE } from '../../../storage/shard/shared-memory.ts';
+import type { WaitingReplica } from '../sync-messages.ts';
 import { canShareSnapshot, FullSync, type FullSyncParts } from './full-sync.ts';
 
 export class FullSyncs {

@@ -10,14 +10,15 @@
  */
 
 import type { SettingsStore } from '../../../config/settings-store.ts';
-import type { Peer, ReplicaFeedLink, Session } from '../../../engine/api/session.ts';
+import type { Peer, Session } from '../../../engine/api/session.ts';
 import { COUNTER } from '../../../engine/stats/server-counters.ts';
 import type { Host } from '../../../env/host.ts';
 import { type ConnectionLimits, OUTPUT_CLASS } from '../../../server/net/connection-limits.ts';
-import type { SyncStep } from '../../../server/threads/thread-messages.ts';
 import type { WorkerControl } from '../../../server/worker/worker-control.ts';
 import type { ReplicaOptions, SyncWish } from '../../../storage/backlog/replica-options.ts';
 import { REPLICA_STATE } from '../../../storage/backlog/replica-table.ts';
+import type { ReplicaFeedLink } from '../replica-client.ts';
+import type { SyncStep } from '../sync-messages.ts';
 import { DurableHead, type DurableHeadParts } from './durable-head.ts';
 import type { SnapshotSource } from './snapshot-sources.ts';
 

@@ -5,8 +5,9 @@ import type { Session } from '../../../engine/api/session.ts';
 import { CLIENT_FLAG } from '../../../engine/stats/client-records.ts';
 import { COUNTER } from '../../../engine/stats/server-counters.ts';
 import type { Files } from '../../../env/files.ts';
-import type { SyncStep } from '../../../server/threads/thread-messages.ts';
 import type { ReplicaOptions, SyncWish } from '../../../storage/backlog/replica-options.ts';
+import { replicaClient } from '../replica-client.ts';
+import type { SyncStep } from '../sync-messages.ts';
 import { ReplicaFeed, type ReplicaFeedParts } from './replica-feed.ts';
 import { FileSource, PipeSource } from './snapshot-sources.ts';
 
@@ -27,7 +28,7 @@ export class ReplicaFeeds {
     this.parts = parts;
   }
 
-  /** See ServerControl.feed. */
+  /** Makes the client a replica. `wish` is null if it has sent SYNC. Returns false if there are too many replicas. */
   begin(session: Session, options: ReplicaOptions, wish: SyncWish | null): boolean {
     const { log, worker, control, counters } = this.parts;
     const ip = options.ip || session.addr.slice(0, session.addr.lastIndexOf(':')).replace(/^\[|\]$/g, '');
@@ -37,7 +38,8 @@ export class ReplicaFeeds {
     const onEnd = (): void => this.forget(session, place, name);
     const feed = new ReplicaFeed(this.parts, { session, place, name, options, usesPsync: wish !== null, onEnd });
     this.feeds.set(session.id, feed);
-    session.feed = feed;
+    replicaClient(session).feed = feed;
+    session.isReplica = true;
     session.replyMode = REPLY_MODE.replica;
     session.server.clients.setFlag(session.record, CLIENT_FLAG.replica, true);
     log.countFeeder(worker, 1);
@@ -60,7 +62,8 @@ export class ReplicaFeeds {
   private forget(session: Session, place: number, name: string): void {
     const { log, worker, control } = this.parts;
     this.feeds.delete(session.id);
-    session.feed = null;
+    replicaClient(session).feed = null;
+    session.isReplica = false;
     log.removeReplica(place);
     log.countFeeder(worker, -1);
     control.log(`Connection with replica ${name} lost.`);

@@ -4,10 +4,11 @@ import { BroadcastPipe } from '../../../../native-free-shm/broadcast-pipe.ts';
 import type { Acceptor } from '../../../server/main/acceptor.ts';
 import { sumOfLoads } from '../../../server/persistence/load-requests.ts';
 import { loadingWorkers } from '../../../server/persistence/load-shares.ts';
+import type { LoadShare } from '../../../server/threads/thread-messages.ts';
 import { DamageError } from '../../../storage/files/damage.ts';
 import { UNSUMMED } from '../../../storage/files/rdb-input.ts';
 import { beginShardLoad } from '../../../storage/shard/load-progress.ts';
-import type { LoadShare, SyncLoaded, SyncSource } from '../sync-messages.ts';
+import type { SyncLoaded, SyncSource } from '../sync-messages.ts';
 
 /** Returns when no worker loads any more. */
 export async function loadHidden(acceptor: Acceptor, source: SyncSource): Promise<SyncLoaded> {

@@ -4,8 +4,8 @@
  */
 
 import type { Command } from '../../../engine/api/command.ts';
+import { DONE } from '../../../engine/api/verdict.ts';
 import { countCall } from '../../../engine/dispatch/call-statistics.ts';
-import { DONE } from '../../../engine/dispatch/executor.ts';
 import type { PipelineReader } from '../../../engine/dispatch/pipeline-reader.ts';
 import { COUNTER } from '../../../engine/stats/server-counters.ts';
 import type { Args } from '../../../resp/args.ts';

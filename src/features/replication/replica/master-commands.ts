@@ -14,10 +14,11 @@ import { arityError, type Command } from '../../../engine/api/command.ts';
 import { ERR } from '../../../engine/api/errors.ts';
 import type { Session } from '../../../engine/api/session.ts';
 import { newTransaction } from '../../../engine/api/transaction.ts';
+import { BUSY, DONE, GATE, type Verdict } from '../../../engine/api/verdict.ts';
 import { unwrapRecord } from '../../../engine/api/wrapped-records.ts';
 import { countCall } from '../../../engine/dispatch/call-statistics.ts';
 import type { Evictor } from '../../../engine/dispatch/evictor.ts';
-import { BUSY, DONE, type Executor, GATE } from '../../../engine/dispatch/executor.ts';
+import type { Executor } from '../../../engine/dispatch/executor.ts';
 import { beginBuild, continueBuild, endBuild, hasLongPayload } from '../../../engine/dispatch/long-payloads.ts';
 import { feedMonitors } from '../../../engine/dispatch/monitor-feed.ts';
 import { PipelineReader } from '../../../engine/dispatch/pipeline-reader.ts';
@@ -164,7 +165,7 @@ export class MasterCommands implements OwingClient {
   }
 
   /** Returns DONE, or BUSY or GATE of the first command that has not run. */
-  private runPipeline(input: Buffer): number {
+  private runPipeline(input: Buffer): Verdict {
     const { reply, executor } = this.parts;
     const { commands, args, ends, count } = this.pipeline;
     for (let i = 0; i < count; ) {
@@ -187,7 +188,7 @@ export class MasterCommands implements OwingClient {
   }
 
   /** The frame is input[pos, end). */
-  private runAlone(named: Command | null, sent: Args, input: Buffer, end: number): number {
+  private runAlone(named: Command | null, sent: Args, input: Buffer, end: number): Verdict {
     const { executor, transactions, session, log } = this.parts;
     const args = unwrapRecord(sent, this.unwrapped) ? this.unwrapped : sent;
     const command = this.checked(args === sent ? named : executor.commands.lookupOwn(args), args);
@@ -227,12 +228,12 @@ export class MasterCommands implements OwingClient {
   }
 
   private hasDatabase(db: number): boolean {
-    const { slots, databases } = this.parts.session.server;
-    return db >= 0 && db < (slots === null ? databases : 1);
+    const { placement, databases } = this.parts.session.server;
+    return db >= 0 && db < (placement?.splitsBySlot ? 1 : databases);
   }
 
   /** Masters before Redis 7 can send a script instead of its effects. It runs as a transaction, so that a failure leaves nothing behind. */
-  private runScript(command: Command, args: Args, input: Buffer, end: number): number {
+  private runScript(command: Command, args: Args, input: Buffer, end: number): Verdict {
     const { executor, transactions, session } = this.parts;
     session.multi = newTransaction();
     transactions.queue(session, session.multi, command, args, command.flagBits);
@@ -241,7 +242,7 @@ export class MasterCommands implements OwingClient {
     return outcome;
   }
 
-  private exec(command: Command, args: Args, input: Buffer, end: number): number {
+  private exec(command: Command, args: Args, input: Buffer, end: number): Verdict {
     const { session, log, reply } = this.parts;
     const { queued } = this;
     const commands = session.multi!.commands.slice();
@@ -259,7 +260,7 @@ export class MasterCommands implements OwingClient {
   }
 
   /** A command that took no latch is not in the stream yet. */
-  private settle(outcome: number): number {
+  private settle(outcome: Verdict): Verdict {
     const { log } = this.parts;
     if (outcome === DONE) log.putOwed();
     else log.owed.clear();
@@ -270,7 +271,7 @@ export class MasterCommands implements OwingClient {
     return this.attempts > ATTEMPTS_BEFORE_PRIORITY;
   }
 
-  private call(command: Command, args: Args): number {
+  private call(command: Command, args: Args): Verdict {
     const { executor, session, reply } = this.parts;
     const { server } = session;
     const mark = (this.replyAt = reply.pos);
@@ -287,7 +288,7 @@ export class MasterCommands implements OwingClient {
     return DONE;
   }
 
-  private execute(command: Command, args: Args, priority: boolean): number {
+  private execute(command: Command, args: Args, priority: boolean): Verdict {
     const { executor, transactions, session, reply } = this.parts;
     if (session.multi !== null)
       return transactions.run(session, command, true, priority, this.errors.areIgnored ? null : this.undo);
@@ -306,7 +307,7 @@ export class MasterCommands implements OwingClient {
   }
 
   /** GATE: the turn is over, and the value is not complete yet. */
-  private runWithBuild(command: Command, args: Args): number {
+  private runWithBuild(command: Command, args: Args): Verdict {
     const { executor, session, reply } = this.parts;
     const build = (this.build ??= beginBuild(executor, command, args.copyOwned()));
     while (!build.isDone) {

@@ -1,7 +1,6 @@
 /** Users are stored as text. Whatever rules are accepted, every reader of that text must get the same user. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { COMMANDS } from '../../../../src/commands/command-table.ts';
 import { userLines } from '../../../../src/config/settings-codec-security.ts';
 import { loadSettings } from '../../../../src/config/settings-parser.ts';
 import { rewriteConfig } from '../../../../src/config/settings-rewrite.ts';
@@ -11,6 +10,7 @@ import { aclLine, parseAclFile } from '../../../../src/engine/acl/acl-file.ts';
 import { User } from '../../../../src/engine/acl/user.ts';
 import { createUsers, Users } from '../../../../src/engine/acl/users.ts';
 import { aclCatalog } from '../../../../src/engine/api/permission.ts';
+import { COMMANDS } from '../../../../src/features/list.ts';
 import { loadUsers, usersAsSetting } from '../../../../src/server/threads/user-settings.ts';
 
 const catalog = aclCatalog(COMMANDS);

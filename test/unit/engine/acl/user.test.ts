@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
-import { COMMANDS } from '../../../../src/commands/command-table.ts';
 import { User } from '../../../../src/engine/acl/user.ts';
 import { aclCatalog } from '../../../../src/engine/api/permission.ts';
+import { COMMANDS } from '../../../../src/features/list.ts';
 
 const catalog = aclCatalog(COMMANDS);
 

@@ -1,6 +1,6 @@
 /** Which commands are timed, and what follows from it: the clock of these tests moves only when a test says so. */
 import { describe, expect, it } from 'vitest';
-import { COMMANDS } from '../../../../src/commands/command-table.ts';
+import { COMMANDS } from '../../../../src/features/list.ts';
 import { Args } from '../../../../src/resp/args.ts';
 import { InProcess } from '../../commands/in-process.ts';
 

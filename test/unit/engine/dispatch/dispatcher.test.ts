@@ -1,6 +1,6 @@
 /** What cannot run now, what no longer may, and what passes between workers. */
 import { describe, expect, test } from 'vitest';
-import { Command, REACH } from '../../../../src/commands/command-table.ts';
+import { Command, REACH } from '../../../../src/engine/api/command.ts';
 import { ERR } from '../../../../src/engine/api/errors.ts';
 import { type CommandSpec, SHARD_CHOICE } from '../../../../src/engine/api/spec.ts';
 import { Args } from '../../../../src/resp/args.ts';

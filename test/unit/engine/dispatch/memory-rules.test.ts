@@ -12,7 +12,11 @@ function withRules(rules: string, options: { shards?: number; policy?: string } 
     shards: options.shards ?? 2,
     control: {
       settingsChanged: (names) =>
-        applySettings(names, { settings: server.settings, access: server.access } as SettingsTargets),
+        applySettings(names, {
+          settings: server.settings,
+          access: server.access,
+          featureParts: [],
+        } as unknown as SettingsTargets),
     },
   });
   if (options.policy !== undefined) server.run('CONFIG', 'SET', 'maxmemory-policy', options.policy);

@@ -3,6 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { setHistoryRules } from '../../../../src/engine/api/history-rules.ts';
 import { ShardMaintenance } from '../../../../src/engine/dispatch/shard-maintenance.ts';
 import { DELETION_TIMEOUT_MS } from '../../../../src/engine/dispatch/shard-time.ts';
+import { raftClient } from '../../../../src/features/raft/raft-client.ts';
 import { MODE, READ_MODE } from '../../../../src/features/raft/raft-memory.ts';
 import { MAX_UNSYNCED_MS } from '../../../../src/storage/journal/journal.ts';
 import { STATE } from '../../../../src/storage/shard/shared-memory.ts';
@@ -138,7 +139,7 @@ describe('a follower whose clock has expired a key, and then goes back', () => {
     const [leader, follower] = [new DataRig(MODE.leading), new DataRig(MODE.following)];
     const time = { steadyMs: 0 };
     follower.rig.steadyMs = () => time.steadyMs;
-    follower.client.session.readMode = READ_MODE.after;
+    raftClient(follower.client.session).readMode = READ_MODE.after;
     for (const key of ['b', '{b}2']) leader.send('SET', key, 'v', 'PX', 1000);
     follower.apply(leader.cut());
     follower.rig.nowMs += HOUR;

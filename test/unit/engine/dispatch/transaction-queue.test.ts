@@ -1,7 +1,7 @@
 /** What MULTI keeps of queued commands: their bytes in chunks, and where in them the arguments are. */
 import { expect, test } from 'vitest';
-import { COMMANDS } from '../../../../src/commands/command-table.ts';
 import { endTransaction, newTransaction, type Transaction } from '../../../../src/engine/api/transaction.ts';
+import { COMMANDS } from '../../../../src/features/list.ts';
 import { Args } from '../../../../src/resp/args.ts';
 import { RequestReader } from '../../../../src/resp/request-reader.ts';
 import { WorkerRig } from './worker-rig.ts';

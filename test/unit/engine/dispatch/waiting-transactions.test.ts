@@ -1,8 +1,8 @@
 /** EXEC where latches are busy, and units of several commands as scripts will use them. */
 import { expect, test } from 'vitest';
-import { COMMANDS } from '../../../../src/commands/command-table.ts';
-import { AtomicBatch, NEED_MORE } from '../../../../src/engine/dispatch/atomic-batch.ts';
-import { DONE } from '../../../../src/engine/dispatch/executor.ts';
+import { DONE, NEEDS_LATCHES } from '../../../../src/engine/api/verdict.ts';
+import { AtomicBatch } from '../../../../src/engine/dispatch/atomic-batch.ts';
+import { COMMANDS } from '../../../../src/features/list.ts';
 import { Args } from '../../../../src/resp/args.ts';
 import { SHARD, SHARD_F64 } from '../../../../src/storage/shard/shared-memory.ts';
 import { InProcess } from '../../commands/in-process.ts';
@@ -105,10 +105,10 @@ test('a unit can take more latches while it runs, if that needs no waiting and n
   atomicBatch.beginCollecting();
   atomicBatch.collectShard(0);
   expect(atomicBatch.latchCollected(reply, true, false, false)).toBe(DONE);
-  expect([run(0), run(1)]).toEqual([DONE, NEED_MORE]);
+  expect([run(0), run(1)]).toEqual([DONE, NEEDS_LATCHES]);
   rig.outside.latches[2].tryAcquire();
   expect(atomicBatch.tryLatchMore(Int32Array.of(1, 2), 2)).toBe(false);
-  expect([run(1), rig.outside.latches[1].tryAcquire()]).toEqual([NEED_MORE, true]);
+  expect([run(1), rig.outside.latches[1].tryAcquire()]).toEqual([NEEDS_LATCHES, true]);
   rig.outside.latches[1].release();
   rig.outside.latches[2].release();
   rig.outside.headers[2].f64[SHARD_F64.newestMs] = rig.nowMs + 5;

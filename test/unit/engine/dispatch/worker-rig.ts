@@ -8,7 +8,6 @@ import { DeferredCleanup } from '../../../../native-free-shm/deferred-cleanup.ts
 import { HalfSipHash } from '../../../../native-free-shm/half-siphash.ts';
 import { createRingMemory, RingReader, RingWriter } from '../../../../native-free-shm/ring.ts';
 import { SharedJson } from '../../../../native-free-shm/shared-json.ts';
-import { COMMANDS } from '../../../../src/commands/command-table.ts';
 import { SettingsStore } from '../../../../src/config/settings-store.ts';
 import { REDIS_VERSION } from '../../../../src/config/version.ts';
 import { AclLog, createAclLog } from '../../../../src/engine/acl/acl-log.ts';
@@ -17,8 +16,8 @@ import { HotKeys } from '../../../../src/engine/api/hot-keys.ts';
 import { type ServerContext, Session } from '../../../../src/engine/api/session.ts';
 import { SizeLogs } from '../../../../src/engine/api/size-logs.ts';
 import { threadUsers } from '../../../../src/engine/api/thread-users.ts';
+import { ANSWERED } from '../../../../src/engine/api/verdict.ts';
 import type { BlockedClients } from '../../../../src/engine/dispatch/blocked-clients.ts';
-import { ANSWERED } from '../../../../src/engine/dispatch/command-replies.ts';
 import { createWorker, type WorkerParts } from '../../../../src/engine/dispatch/create-worker.ts';
 import type { Dispatcher } from '../../../../src/engine/dispatch/dispatcher.ts';
 import type { Executor } from '../../../../src/engine/dispatch/executor.ts';
@@ -41,6 +40,11 @@ import { createLatencyHistograms, LatencyHistograms } from '../../../../src/engi
 import { COUNTER_NAMES } from '../../../../src/engine/stats/server-counters.ts';
 import { createShardLoads, ShardLoads } from '../../../../src/engine/stats/shard-loads.ts';
 import { createSlowLog, SlowLog } from '../../../../src/engine/stats/slow-log.ts';
+import { SlotPlacement } from '../../../../src/features/cluster/redirects/slot-placement.ts';
+import { createSlotTable, SlotTable } from '../../../../src/features/cluster/redirects/slot-table.ts';
+import { COMMANDS } from '../../../../src/features/list.ts';
+import { RaftPlacement } from '../../../../src/features/raft/data/raft-placement.ts';
+import { closedRaftMemory, type RaftMemory, RaftWords } from '../../../../src/features/raft/raft-memory.ts';
 import { Args } from '../../../../src/resp/args.ts';
 import { ReplyWriter } from '../../../../src/resp/reply-writer.ts';
 import { RequestReader } from '../../../../src/resp/request-reader.ts';
@@ -167,6 +171,7 @@ export class RigClient {
 }
 
 export class RigWorker {
+  readonly raft: RaftPlacement | null;
   readonly access: ShardAccess;
   readonly executor: Executor;
   readonly dispatcher: Dispatcher;
@@ -219,6 +224,8 @@ export class RigWorker {
     const makeContext: WorkerParts['makeContext'] = (own) =>
       ({
         ...own,
+        placement: null,
+        features: {},
         commands: COMMANDS,
         scripting,
         steadyMs: () => rig.steadyMs(),
@@ -283,6 +290,8 @@ export class RigWorker {
         ringSelf() {},
       },
     });
+    this.raft = rig.raftMemory && new RaftPlacement(new RaftWords(rig.raftMemory), made);
+    if (rig.slotTable !== null) new SlotPlacement(rig.slotTable, made);
     made.ctx.maxBulkBytes = 2 ** 29;
     this.executor = made.executor;
     this.watches = made.watches;
@@ -350,6 +359,8 @@ export class WorkerRig {
   readonly pubsub: PubsubMemory;
   /** The latches as a thread sees them that is no worker. */
   readonly outside: ShardAccess;
+  readonly raftMemory: RaftMemory | null;
+  readonly slotTable: SlotTable | null;
   nowMs = 1_700_000_000_000;
   /** What commands are timed with. */
   steadyMs: () => number = () => performance.now();
@@ -371,10 +382,11 @@ export class WorkerRig {
       workers,
       databases: DATABASES,
       arenaBytes: full.arenaBytes,
-      hasRaft: full.hasRaft,
-      isCluster: full.isCluster,
+      hasSlotIndex: full.isCluster,
       hashKey: HASH_KEY,
     });
+    this.raftMemory = full.hasRaft ? closedRaftMemory(this.shared) : null;
+    this.slotTable = full.isCluster ? new SlotTable(createSlotTable(), this.shared) : null;
     this.journals = Array.from({ length: shards }, (_, shard) => new StubJournal(shard));
     const rings = Array.from({ length: workers }, () =>
       Array.from({ length: workers }, () => createRingMemory(RING_BYTES)),

@@ -6,7 +6,7 @@ import { STATE } from '../../../../src/storage/shard/shared-memory.ts';
 import { type RigClient, WorkerRig } from '../../engine/dispatch/worker-rig.ts';
 
 const rig = new WorkerRig({ workers: 2, shards: 2, isCluster: true });
-const table = rig.outside.slotTable!;
+const table = rig.slotTable!;
 const SLOT = slotOf(Buffer.from('a'), 0, 1);
 const ONLY = [[SLOT, SLOT]] as const;
 const SHARD = rig.outside.shardOfSlot[SLOT];

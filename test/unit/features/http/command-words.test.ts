@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
-import { COMMANDS } from '../../../../src/commands/command-table.ts';
 import { CommandFrames } from '../../../../src/features/http/command-frames.ts';
 import { checkWords, findRefused, readBatch } from '../../../../src/features/http/command-words.ts';
 import { readCredentials } from '../../../../src/features/http/credentials.ts';
+import { COMMANDS } from '../../../../src/features/list.ts';
 
 test('commands become frames, however long they are', () => {
   const frames = new CommandFrames();

@@ -10,7 +10,10 @@ test('after a split, STALE reads get no newer age until the workers know the new
   const data = new DataRig(MODE.following);
   const [acceptor, worker] = [new MessageChannel(), new MessageChannel()];
   const ports = { acceptor: acceptor.port2, worker: worker.port2 };
-  const link = new DataLink({ shared: data.rig.shared, journal: data.memory }, ports);
+  const link = new DataLink(
+    { shared: data.rig.shared, journal: data.memory, features: { raft: data.rig.raftMemory! } },
+    ports,
+  );
   onTestFinished(() => link.close());
   const answerOrder = async (): Promise<void> => {
     const [{ id }] = await once(acceptor.port1, 'message');

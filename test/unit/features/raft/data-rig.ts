@@ -4,7 +4,7 @@ import { CommandContext } from '../../../../src/engine/api/command-context.ts';
 import { Executor } from '../../../../src/engine/dispatch/executor.ts';
 import { systemFiles } from '../../../../src/env/files.ts';
 import { RoundApplier } from '../../../../src/features/raft/data/round-applier.ts';
-import { MODE } from '../../../../src/features/raft/raft-memory.ts';
+import { MODE, RaftWords } from '../../../../src/features/raft/raft-memory.ts';
 import { RoundCutter } from '../../../../src/features/raft/round-cutter.ts';
 import { Journal } from '../../../../src/storage/journal/journal.ts';
 import { createJournalMemory } from '../../../../src/storage/journal/journal-memory.ts';
@@ -30,7 +30,7 @@ export class DataRig {
     this.journals = Array.from({ length: shards }, (_, shard) => new Journal(memory, shard, systemFiles));
     this.rig = new WorkerRig({ shards, hasRaft: true, journals: () => this.journals });
     this.worker = this.rig.workers[0];
-    this.raft = this.worker.access.raft!;
+    this.raft = new RaftWords(this.rig.raftMemory!);
     this.client = this.worker.connect();
     this.cutter = new RoundCutter(memory, { first: 0, end: shards });
     this.applier = new RoundApplier(this.replayExecutor(), (error) => {

@@ -2,6 +2,7 @@ import { describe, expect, test, vi } from 'vitest';
 import { QuorumWaits } from '../../../../src/features/raft/data/quorum-waits.ts';
 import { MOST_AHEAD_MS } from '../../../../src/features/raft/data/round-applier.ts';
 import { BadRoundError, partsOfRound } from '../../../../src/features/raft/data-round.ts';
+import { raftClient } from '../../../../src/features/raft/raft-client.ts';
 import { MODE, READ_MODE, STATUS, TICKET } from '../../../../src/features/raft/raft-memory.ts';
 import { Args } from '../../../../src/resp/args.ts';
 import { RequestReader } from '../../../../src/resp/request-reader.ts';
@@ -15,7 +16,7 @@ const NIL = '$-1\r\n';
 
 function pair(): [leader: DataRig, follower: DataRig] {
   const follower = new DataRig(MODE.following);
-  follower.client.session.readMode = READ_MODE.after;
+  raftClient(follower.client.session).readMode = READ_MODE.after;
   return [new DataRig(MODE.leading), follower];
 }
 
@@ -174,7 +175,7 @@ describe('with two regions', () => {
   test('commands on the keyspace need both, or use the one that this node leads', () => {
     const node = divided(MODE.following);
     expect(node.send('FLUSHALL')).toMatch(/^-CLUSTERDOWN/);
-    node.worker.dispatcher.regionGate!.sharesKeyspace = true;
+    node.worker.raft!.gate.sharesKeyspace = true;
     expect(node.send('DBSIZE')).toBe(':1\r\n');
     expect(node.send('SCAN', 0)).toBe(`*2\r\n$1\r\n0\r\n*1\r\n$1\r\n${A}\r\n`);
     node.send('FLUSHALL');
@@ -207,7 +208,7 @@ describe('the replies of a batch', () => {
     const node = new DataRig(MODE.leading);
     const { waits, run } = batchOf(node);
     const [region] = node.raft.regions;
-    node.client.session.readMode = mode;
+    raftClient(node.client.session).readMode = mode;
     region.status[STATUS.leaseUntilMs] = leaseMs;
     run(name, A);
     // the role under the latch counts

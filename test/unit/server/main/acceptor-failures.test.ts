@@ -13,11 +13,15 @@ function failingAcceptor(holdsLatch = false) {
   };
   const rejects = async (): Promise<void> => throws();
   const own = { 'shuffle-clients': throws, cluster: rejects, reload: rejects };
-  const handlers = answeringFailures(own as unknown as MessageHandlers<FromWorker>, {
-    holdsLatch: () => holdsLatch,
-    warn: (text) => warnings.push(text),
-    answer: (_, reply) => replies.push(reply),
-  });
+  const handlers = answeringFailures(
+    own as unknown as MessageHandlers<FromWorker>,
+    { cluster: ({ orders }) => orders.length },
+    {
+      holdsLatch: () => holdsLatch,
+      warn: (text) => warnings.push(text),
+      answer: (_, reply) => replies.push(reply),
+    },
+  );
   return { handlers, replies, warnings };
 }
 

@@ -1,12 +1,11 @@
 /** A connection between a socket that does what the test says and a dispatcher that answers by rule. */
 import type { Socket } from 'node:net';
 import { describe, expect, test } from 'vitest';
-import { COMMANDS } from '../../../../src/commands/command-table.ts';
 import type { ServerContext } from '../../../../src/engine/api/session.ts';
 import { Session } from '../../../../src/engine/api/session.ts';
+import { ANSWERED, PARKED } from '../../../../src/engine/api/verdict.ts';
 import type { BlockedCommand } from '../../../../src/engine/api/waiting.ts';
 import { BatchEffects } from '../../../../src/engine/dispatch/batch-effects.ts';
-import { ANSWERED, PARKED } from '../../../../src/engine/dispatch/command-replies.ts';
 import type { Dispatcher } from '../../../../src/engine/dispatch/dispatcher.ts';
 import type { Executor } from '../../../../src/engine/dispatch/executor.ts';
 import { PipelineReader } from '../../../../src/engine/dispatch/pipeline-reader.ts';
@@ -19,6 +18,7 @@ import {
 } from '../../../../src/engine/stats/client-records.ts';
 import { COUNTER, COUNTER_NAMES } from '../../../../src/engine/stats/server-counters.ts';
 import { processHost } from '../../../../src/env/host.ts';
+import { COMMANDS } from '../../../../src/features/list.ts';
 import type { Args } from '../../../../src/resp/args.ts';
 import { ReplyWriter } from '../../../../src/resp/reply-writer.ts';
 import { ClientMemory } from '../../../../src/server/net/client-memory.ts';

@@ -3,7 +3,7 @@ import { applySettings, type SettingsTargets } from '../../../../src/server/work
 
 test('after EXEC, the acceptor is asked to listen as the settings say', () => {
   let asked = 0;
-  const targets = { listen: () => asked++ } as unknown as SettingsTargets;
+  const targets = { listen: () => asked++, featureParts: [] } as unknown as SettingsTargets;
   expect(applySettings(['timeout', 'port', 'tls-port', 'bind'], targets)).toBe(null);
   expect(asked).toBe(3);
 });

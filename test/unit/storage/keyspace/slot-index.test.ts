@@ -13,7 +13,7 @@ const VALUE = Buffer.alloc(200);
 
 function newKeyspace(): Keyspace {
   const sizes = { shards: 1, workers: 1, databases: 1, rootCount: 2, arenaBytes: 2 ** 26 };
-  return new ShardAccess(createSharedMemory({ ...sizes, isCluster: true, hashKey: [1, 2] }), 1, 1).spaces[0];
+  return new ShardAccess(createSharedMemory({ ...sizes, hasSlotIndex: true, hashKey: [1, 2] }), 1, 1).spaces[0];
 }
 
 function named(ks: Keyspace, name: string): [hash: number, key: Buffer, start: number, end: number] {

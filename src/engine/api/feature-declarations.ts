@@ -1,0 +1,77 @@
+/** What a feature declares for all threads, whether it is on or off. src/server/main/feature.ts adds what runs only if it is on. */
+
+import type { Setting } from '../../config/setting.ts';
+import type { SettingsStore } from '../../config/settings-store.ts';
+import type { SettingName } from '../../config/settings-table.ts';
+import { CORE_SECTIONS, type InfoSection, type InfoWriter } from '../stats/info.ts';
+import type { CommandSpec, SessionHandler } from './spec.ts';
+
+export interface FeatureDeclarations {
+  /** Returns true if the feature is on. It may depend only on settings that cannot change at run time. */
+  isOn(settings: Pick<SettingsStore, 'flag'>): boolean;
+  /** These are always registered, because command ids must agree in all threads. */
+  readonly commands?: readonly CommandSpec[];
+  /** Further subcommands, by the name of their container. */
+  readonly subcommands?: Readonly<Record<string, readonly CommandSpec[]>>;
+  /** Handlers that replace those of session commands while the feature is on, by command name. */
+  readonly replacedCommands?: Readonly<Record<string, SessionHandler>>;
+  readonly settings?: readonly Setting<SettingName>[];
+  readonly info?: readonly FeatureSection[];
+  /** Writers that replace those of INFO sections while the feature is on, by section name. */
+  readonly replacedInfo?: Readonly<Record<string, InfoWriter>>;
+}
+
+/** A section of INFO, which comes behind the section named `after`. */
+export interface FeatureSection extends InfoSection {
+  readonly after: string;
+}
+
+/** Returns `specs` with the commands, subcommands and replacements of the features. */
+export function withFeatureCommands(
+  specs: readonly CommandSpec[],
+  features: readonly FeatureDeclarations[],
+): CommandSpec[] {
+  const all = new Map(
+    [...specs, ...features.flatMap(({ commands = [] }) => commands)].map((spec) => [spec.name, spec]),
+  );
+  if (all.size < features.reduce((count, { commands = [] }) => count + commands.length, specs.length))
+    throw new Error('two commands have the same name');
+  for (const feature of features) {
+    for (const [name, added] of Object.entries(feature.subcommands ?? {})) {
+      const container = all.get(name);
+      if (container?.subcommands === undefined) throw new Error(`${name} has no subcommands`);
+      all.set(name, { ...container, subcommands: [...container.subcommands, ...added] });
+    }
+    for (const [name, replacement] of Object.entries(feature.replacedCommands ?? {})) {
+      const spec = all.get(name);
+      // The command may belong to a feature that the list lacks.
+      if (spec === undefined) continue;
+      const usual = spec.session;
+      if (usual === undefined) throw new Error(`${name} is no session command`);
+      const session: SessionHandler = (client, args, reply) =>
+        (feature.isOn(client.server.settings) ? replacement : usual)(client, args, reply);
+      all.set(name, { ...spec, session });
+    }
+  }
+  return [...all.values()];
+}
+
+/** Returns the sections of INFO for a server with these settings, in their order. */
+export function infoSections(features: readonly FeatureDeclarations[], settings: SettingsStore): InfoSection[] {
+  const sections = [...CORE_SECTIONS];
+  for (const feature of features) {
+    for (const section of feature.info ?? []) {
+      const at = sections.findIndex(({ name }) => name === section.after);
+      sections.splice(at < 0 ? sections.length : at + 1, 0, section);
+    }
+    if (!feature.isOn(settings)) continue;
+    for (const [at, section] of sections.entries())
+      sections[at] = { ...section, write: feature.replacedInfo?.[section.name] ?? section.write };
+  }
+  return sections;
+}
+
+/** Returns a handler that answers with `error`, for a command that a feature excludes. */
+export function failingWith(error: string): SessionHandler {
+  return (_session, _args, reply) => reply.error(error);
+}

@@ -1,0 +1,9 @@
+/** The features of this build, with the command table that follows from them. Each entry file passes it to the server. */
+import type { CommandTable } from './command.ts';
+import type { FeatureDeclarations } from './feature-declarations.ts';
+
+export interface FeatureSet<Feature extends FeatureDeclarations> {
+  readonly features: readonly Feature[];
+  /** Each thread has one table. A server with renamed commands (rename-command) has a copy. */
+  readonly commands: CommandTable;
+}

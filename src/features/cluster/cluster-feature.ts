@@ -1,0 +1,87 @@
+/** The features cluster mode, where the process is a node of a Redis Cluster, and cluster-ports, where its workers look like nodes. */
+
+import { debugSubcommand } from '../../commands/server/debug-commands.ts';
+import { failingWith } from '../../engine/api/feature-declarations.ts';
+import type { Feature } from '../../server/main/feature.ts';
+import { ROUND_MS } from '../../server/net/load-meter.ts';
+import type { BusLogMemory } from './bus-messages.ts';
+import type { BusStatusMemory } from './bus-status.ts';
+import type { ClusterFromWorker, ClusterRequest, ClusterToWorker } from './cluster-messages.ts';
+import type { ClusterContext } from './cluster-worker.ts';
+import { debugClusterLink, debugDropPackets } from './commands/cluster-changes.ts';
+import { CLUSTER_COMMANDS } from './commands/cluster-commands.ts';
+import type { ClusterMember } from './node/cluster-member.ts';
+import type { SlotTableMemory } from './redirects/slot-table.ts';
+
+declare module '../../engine/stats/info-source.ts' {
+  interface FeatureContext {
+    cluster?: ClusterContext;
+  }
+}
+
+declare module '../../engine/api/acceptor-requests.ts' {
+  interface FeatureRequests {
+    cluster: ClusterRequest;
+  }
+}
+
+declare module '../../server/threads/thread-messages.ts' {
+  interface FeatureMemory {
+    cluster?: { table: SlotTableMemory; status: BusStatusMemory; messages: BusLogMemory };
+  }
+  interface FeatureMessagesToWorker {
+    cluster: ClusterToWorker;
+  }
+  interface FeatureMessagesFromWorker {
+    cluster: ClusterFromWorker;
+  }
+}
+
+declare module '../../server/main/feature.ts' {
+  interface MainFeatures {
+    /** It is set when the ports are open. */
+    cluster?: ClusterMember;
+  }
+}
+
+const noReplicaof = failingWith('ERR REPLICAOF not allowed in cluster mode.');
+
+export const CLUSTER: Feature = {
+  isOn: (settings) => settings.flag('cluster-enabled'),
+  commands: CLUSTER_COMMANDS,
+  subcommands: {
+    debug: [
+      debugSubcommand('clusterlink', debugClusterLink),
+      debugSubcommand('drop-cluster-packet-filter', debugDropPackets),
+    ],
+  },
+  replacedCommands: {
+    replicaof: noReplicaof,
+    slaveof: noReplicaof,
+    failover: failingWith('ERR FAILOVER not allowed in cluster mode. Use CLUSTER FAILOVER command instead.'),
+  },
+  main: async () => (await import('./node/cluster-main.ts')).CLUSTER_START,
+  worker: async (worker) => (await import('./cluster-worker.ts')).clusterWorkerPart(worker),
+};
+
+export const CLUSTER_PORTS: Feature = {
+  isOn: (settings) => settings.flag('cluster-ports'),
+  async main() {
+    const { ClusterPorts } = await import('./cluster-ports.ts');
+    return {
+      createPart({ listeners, settings, access, memory }) {
+        listeners.useNodePorts(new ClusterPorts(settings, access, memory.topology));
+        return {};
+      },
+    };
+  },
+  worker: async ({ clients, start }) => ({
+    tasks: [
+      {
+        name: 'give the connections of a node to its worker',
+        everyMs: ROUND_MS,
+        run: () => clients.moveToNodes(start.worker),
+      },
+    ],
+  }),
+};

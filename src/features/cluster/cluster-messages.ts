@@ -1,0 +1,19 @@
+/** Messages between the acceptor and the workers of a cluster node. */
+
+import type { SlotRange } from '../../storage/shard/topology.ts';
+import type { BusOrder } from './bus-orders.ts';
+import type { ImportWork, MigrationRequest } from './slot-migration/migration-messages.ts';
+
+export type ClusterRequest =
+  /** Each order gets a reply. Those of one EXEC come together. */
+  { kind: 'cluster'; orders: BusOrder[] } | { kind: 'slot-migration'; request: MigrationRequest };
+
+export type ClusterToWorker =
+  /** Delete the keys of slots that this node has lost, or all data. Answer: `slots-dropped`. */
+  | { kind: 'drop-slots'; slots: SlotRange[] | 'all' }
+  /** Answer: `import-worked`. */
+  | { kind: 'import-work'; request: number; work: ImportWork };
+
+export type ClusterFromWorker =
+  | { kind: 'slots-dropped' }
+  | { kind: 'import-worked'; request: number; problem: string | null };

@@ -1,0 +1,73 @@
+/** Cluster mode on a worker. */
+
+import type { Session } from '../../engine/api/session.ts';
+import type { MessageHandlers } from '../../server/threads/message-handlers.ts';
+import type { WorkerPart } from '../../server/worker/worker-part.ts';
+import type { WorkerThread } from '../../server/worker/worker-thread.ts';
+import type { SlotRules } from '../migrate/key-move.ts';
+import { busLog } from './bus-messages.ts';
+import type { BusOrder } from './bus-orders.ts';
+import { BusStatus } from './bus-status.ts';
+import { clusterClient } from './cluster-client.ts';
+import type { ClusterToWorker } from './cluster-messages.ts';
+import { dropSlots } from './node/dropped-slots.ts';
+import { SlotPlacement } from './redirects/slot-placement.ts';
+import { SlotTable } from './redirects/slot-table.ts';
+import type { SlotView } from './redirects/slot-view.ts';
+import { doImportWork } from './slot-migration/import-work.ts';
+
+/** What the commands of cluster mode see of their worker. */
+export interface ClusterContext {
+  readonly view: SlotView;
+  readonly status: BusStatus;
+  /** Parks the session until the cluster thread has carried out `order`. */
+  ask(session: Session, order: BusOrder): void;
+}
+
+/** Creates the part, lets the slot table decide about the worker's commands, and sets `server.features.cluster`. */
+export function clusterWorkerPart(worker: WorkerThread): WorkerPart {
+  const { start, server, control } = worker;
+  const memory = start.features.cluster!;
+  const { view } = new SlotPlacement(new SlotTable(memory.table, start.shared), worker.engine);
+  const status = (server.peerLinks = new BusStatus(memory.status));
+  server.features.cluster = { view, status, ask: orderSender(worker) };
+  worker.pushes.remoteLog = busLog(memory.messages);
+  if (server.features.migrate !== undefined) server.features.migrate.slotRules = slotRules(view);
+  const messages: MessageHandlers<ClusterToWorker> = {
+    'drop-slots': ({ slots }) => dropSlots(worker, slots),
+    'import-work': async ({ request, work }) =>
+      control.send({ kind: 'import-worked', request, problem: await doImportWork(worker, work) }),
+  };
+  return {
+    messages,
+    restoreClient(session, { cluster }) {
+      if (cluster !== undefined) Object.assign(clusterClient(session), cluster);
+    },
+  };
+}
+
+/** The CLUSTER commands of one EXEC leave in one message, so that no packet of another node comes between them. */
+function orderSender({ control, start }: WorkerThread): ClusterContext['ask'] {
+  const unsent = new Map<number, BusOrder[]>();
+  return (session, order) => {
+    control.awaitAnswer(session, 'cluster');
+    const known = unsent.get(session.id);
+    if (known !== undefined) return void known.push(order);
+    const orders = [order];
+    unsent.set(session.id, orders);
+    queueMicrotask(() => {
+      unsent.delete(session.id);
+      control.send({ kind: 'cluster', orders, worker: start.worker, session: session.id });
+    });
+  };
+}
+
+function slotRules(view: SlotView): SlotRules {
+  return {
+    isMigrating: (own) => view.table.layout()?.migrating.some(([slot]) => slot === own) === true,
+    mayDelete(slot) {
+      view.sync();
+      return view.held.get(slot) !== true && (view.isMine(slot) || view.isImporting(slot));
+    },
+  };
+}

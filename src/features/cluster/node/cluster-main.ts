@@ -1,0 +1,37 @@
+/** Cluster mode on the main thread. */
+
+import type { Asker } from '../../../engine/api/acceptor-requests.ts';
+import type { Acceptor } from '../../../server/main/acceptor.ts';
+import { oneReply } from '../../../server/main/acceptor-failures.ts';
+import type { MainPart, MainStart } from '../../../server/main/feature.ts';
+import { awaitedElsewhere, type MessageHandlers } from '../../../server/threads/message-handlers.ts';
+import { createBusLog } from '../bus-messages.ts';
+import { createBusStatus } from '../bus-status.ts';
+import type { ClusterFromWorker, ClusterRequest } from '../cluster-messages.ts';
+import { createSlotTable } from '../redirects/slot-table.ts';
+import { ClusterMember } from './cluster-member.ts';
+
+export const CLUSTER_START: MainStart = {
+  createMemory: () => ({ cluster: { table: createSlotTable(), status: createBusStatus(), messages: createBusLog() } }),
+  createPart: clusterMainPart,
+};
+
+function clusterMainPart(acceptor: Acceptor): MainPart {
+  const member = (): ClusterMember => acceptor.features.cluster!;
+  const messages: MessageHandlers<ClusterFromWorker | (ClusterRequest & Asker)> = {
+    cluster: async (message) => {
+      for (const reply of await member().answer(message.orders)) acceptor.answer(message, reply);
+    },
+    'slot-migration': async (message) => acceptor.answer(message, await member().migrations.answer(message.request)),
+    'import-worked': awaitedElsewhere,
+    'slots-dropped': awaitedElsewhere,
+  };
+  return {
+    messages,
+    recoverable: { cluster: ({ orders }) => orders.length, 'slot-migration': oneReply },
+    tasks: [{ name: 'beat for the cluster thread', everyMs: 100, run: () => member().beat() }],
+    beforeLoad: () => (acceptor.features.cluster = new ClusterMember(acceptor)).open(),
+    beforeAccept: () => member().start(),
+    afterListen: () => member().followSettings(),
+  };
+}

@@ -1,0 +1,101 @@
+/** The placement of a cluster node: it serves its slots, and redirects clients for the others. */
+
+import type { Command } from '../../../engine/api/command.ts';
+import { type LocalSlots, Placement } from '../../../engine/api/placement.ts';
+import type { Session } from '../../../engine/api/session.ts';
+import { REDIRECT, RUN, type Verdict } from '../../../engine/api/verdict.ts';
+import type { Engine } from '../../../engine/dispatch/create-worker.ts';
+import type { Executor } from '../../../engine/dispatch/executor.ts';
+import type { Args } from '../../../resp/args.ts';
+import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
+import { ASKING, isAsking } from '../cluster-client.ts';
+import { LostSlots } from './lost-slots.ts';
+import { ScriptSlots } from './script-slots.ts';
+import { SlotGate } from './slot-gate.ts';
+import type { SlotTable } from './slot-table.ts';
+import { SlotView } from './slot-view.ts';
+
+export class SlotPlacement extends Placement {
+  readonly view: SlotView;
+  private readonly executor: Executor;
+  private readonly gate: SlotGate;
+  private readonly scripts: ScriptSlots;
+  private readonly lostSlots: LostSlots;
+
+  /** Takes over the decisions of `engine`. */
+  constructor(table: SlotTable, engine: Engine) {
+    super();
+    this.view = new SlotView(table);
+    this.executor = engine.executor;
+    this.gate = new SlotGate(this.view, engine.executor);
+    this.scripts = new ScriptSlots(this.gate);
+    this.lostSlots = new LostSlots(this.gate, engine);
+    engine.usePlacement(this);
+  }
+
+  arrive(session: Session, command: Command | null, args: Args, bits: number): Verdict {
+    return this.withError(this.gate.arrive(session, command, args, bits));
+  }
+
+  override repeat(session: Session): void {
+    const client = session.states.cluster;
+    if (client?.asking === ASKING.now && session.multi === null) client.asking = ASKING.next;
+  }
+
+  resume(session: Session, command: Command, args: Args, bits: number): Verdict {
+    this.gate.follow(bits);
+    return this.withError(this.gate.admit(session, command, args));
+  }
+
+  override confirm(session: Session, command: Command, args: Args): Verdict {
+    const { gate, executor } = this;
+    // A script that starts again has used the gate for its commands.
+    gate.keys.locate(session, command, args);
+    // Without that latch the request uses no key: it names only channels, or fails.
+    if (!executor.ctx.holds(gate.keys.shard)) return RUN;
+    return this.withError(gate.admitKeys(session, command, args, executor.enterShards()));
+  }
+
+  private withError(verdict: Verdict): Verdict {
+    if (verdict === REDIRECT) this.error = this.gate.error;
+    return verdict;
+  }
+
+  beginBatch(session: Session, bits: number): boolean {
+    this.gate.follow(bits);
+    return !isAsking(session);
+  }
+
+  override admitsBatch(session: Session, command: Command, slot: number): boolean {
+    return this.gate.isFree(session, command, slot);
+  }
+
+  override beginScript(slot: number, mayCross: boolean, latch: (shard: number) => boolean): void {
+    this.scripts.begin(slot, mayCross, latch);
+  }
+
+  override checkScriptCall(session: Session, command: Command, args: Args): string | null {
+    return this.scripts.refuse(session, command, args, this.executor.ctx.nowMs);
+  }
+
+  override poll(): void {
+    this.lostSlots.check();
+  }
+
+  override get splitsBySlot(): boolean {
+    return true;
+  }
+
+  override hides(ks: Keyspace, entry: number): boolean {
+    return this.view.table.hidden.hasEntry(ks, entry);
+  }
+
+  override countHidden(): number {
+    const { spaces, shardOfSlot } = this.executor.ctx;
+    return this.view.table.hidden.countKeys(spaces, shardOfSlot);
+  }
+
+  override localSlots(): LocalSlots {
+    return this.view.owners;
+  }
+}

@@ -1,0 +1,12 @@
+/** The only list of features. A feature may import those that come before it. */
+import { declareFeatures } from '../server/main/feature.ts';
+import { CLUSTER, CLUSTER_PORTS } from './cluster/cluster-feature.ts';
+import { HTTP } from './http/http-feature.ts';
+import { MIGRATE } from './migrate/migrate-feature.ts';
+import { RAFT } from './raft/raft-feature.ts';
+import { REPLICATION } from './replication/replication-feature.ts';
+
+export const FEATURES = declareFeatures([MIGRATE, REPLICATION, RAFT, CLUSTER, CLUSTER_PORTS, HTTP]);
+
+/** All commands of this build. */
+export const COMMANDS = FEATURES.commands;

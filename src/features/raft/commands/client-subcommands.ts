@@ -1,0 +1,42 @@
+/** The declarations of CLIENT CONSISTENCY and CLIENT TOKEN. */
+
+import type { CommandSpec, FlagName } from '../../../engine/api/spec.ts';
+import { integer, oneOf, optional, sessionCommandFamily, text, token } from '../../../engine/api/spec-parts.ts';
+import { withRaft } from './group-admin.ts';
+import { clientConsistency, clientToken } from './read-choice.ts';
+
+const subcommand = sessionCommandFamily('connection', 'connection');
+const OWN: FlagName[] = ['noscript', 'loading', 'stale'];
+
+export const CLIENT_SUBCOMMANDS: CommandSpec[] = [
+  subcommand(
+    'consistency',
+    'skein 0.1.0',
+    -2,
+    OWN,
+    'Chooses or shows how the connection reads from a Raft group.',
+    withRaft(clientConsistency),
+    {
+      arguments: [
+        optional(
+          oneOf(
+            'mode',
+            token('LOG'),
+            token('INDEX'),
+            token('LEASE'),
+            { ...integer('milliseconds'), token: 'STALE' },
+            { ...text('token'), token: 'AFTER' },
+          ),
+        ),
+      ],
+    },
+  ),
+  subcommand(
+    'token',
+    'skein 0.1.0',
+    2,
+    [...OWN, 'no_multi'],
+    'Returns a token that covers all writes of the connection.',
+    withRaft(clientToken),
+  ),
+];

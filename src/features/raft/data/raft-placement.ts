@@ -1,0 +1,90 @@
+/** The placement of a Raft member: it serves the regions that it leads, and passes other commands to the proxy. */
+
+import type { Command } from '../../../engine/api/command.ts';
+import { ERR } from '../../../engine/api/errors.ts';
+import { Placement } from '../../../engine/api/placement.ts';
+import type { Session } from '../../../engine/api/session.ts';
+import { RETRY, RUN, type Verdict } from '../../../engine/api/verdict.ts';
+import type { Engine } from '../../../engine/dispatch/create-worker.ts';
+import type { Args } from '../../../resp/args.ts';
+import { STATE } from '../../../storage/shard/shared-memory.ts';
+import { MODE, type RaftWords } from '../raft-memory.ts';
+import { LINK_STATE } from '../relayed.ts';
+import { DataReplies } from './data-replies.ts';
+import { HERE, RegionGate, SEVERAL_REGIONS } from './region-gate.ts';
+
+const NOT_LEADER = 'CLUSTERDOWN This node does not lead the region';
+
+/** Brings commands to the leader (src/features/raft/proxy). */
+export interface Relay {
+  /** Sees each command first. Returns RUN, ANSWERED, PARKED or LATER; after ANSWERED the reply may come later. */
+  take(session: Session, command: Command | null, args: Args, bits: number): Verdict;
+  /** Takes a command that the region gate has not admitted after the verdict RUN. */
+  retry(session: Session, command: Command, args: Args): Verdict;
+}
+
+export class RaftPlacement extends Placement {
+  readonly gate: RegionGate;
+  readonly ledger: DataReplies;
+  /** Without a relay, commands that this node cannot serve get an error. */
+  relay: Relay | null = null;
+  private readonly raft: RaftWords;
+  private readonly engine: Engine;
+
+  /** Takes over the decisions of `engine`, and sets `server.features.raft`. */
+  constructor(raft: RaftWords, engine: Engine) {
+    super();
+    this.raft = engine.server.features.raft = raft;
+    this.engine = engine;
+    this.gate = new RegionGate(raft, engine.executor);
+    this.ledger = new DataReplies(raft, engine.ctx);
+    engine.usePlacement(this);
+    engine.useLedger(this.ledger);
+  }
+
+  arrive(session: Session, command: Command | null, args: Args, bits: number): Verdict {
+    return this.relay === null ? RUN : this.relay.take(session, command, args, bits);
+  }
+
+  override admit(session: Session, command: Command, args: Args, bits: number): Verdict {
+    const { ctx, dispatcher } = this.engine;
+    // While the process starts, or a script of this thread runs, the usual gate refuses.
+    if ((bits & (STATE.raft | STATE.loading)) !== STATE.raft || ctx.inScript) return RUN;
+    const region = this.gate.admit(session, command, args);
+    if (region === HERE) return RUN;
+    if (region !== SEVERAL_REGIONS && this.relay !== null) return this.relay.retry(session, command, args);
+    return dispatcher.refuse(session, command, region === SEVERAL_REGIONS ? ERR.CROSS_REGION : NOT_LEADER);
+  }
+
+  resume(session: Session, command: Command, args: Args, bits: number): Verdict {
+    return (bits & STATE.raft) === 0 || this.gate.admit(session, command, args) === HERE ? RUN : RETRY;
+  }
+
+  beginBatch({ states: { raft } }: Session): boolean {
+    return raft === undefined || (raft.relayed === null && raft.linkState !== LINK_STATE.refused);
+  }
+
+  override get hasRegions(): boolean {
+    return this.raft.count > 1;
+  }
+
+  override mayUse(shard: number): boolean {
+    return this.raft.count === 1 || this.gate.admitted[this.raft.regionOfShard[shard]] !== 0;
+  }
+
+  override leads(shard: number): boolean {
+    return this.raft.leads(shard);
+  }
+
+  override get leadsAny(): boolean {
+    return this.raft.leadsAny;
+  }
+
+  override follows(shard: number): boolean {
+    return this.raft.regionOf(shard).mode === MODE.following;
+  }
+
+  override isLoading(shard: number): boolean {
+    return this.raft.regionOf(shard).mode === MODE.loading;
+  }
+}

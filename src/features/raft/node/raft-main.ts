@@ -1,0 +1,45 @@
+/** Raft on the main thread. */
+
+import type { LoadedSettings } from '../../../config/settings-parser.ts';
+import type { Host } from '../../../env/host.ts';
+import type { Acceptor } from '../../../server/main/acceptor.ts';
+import { oneReply } from '../../../server/main/acceptor-failures.ts';
+import type { MainPart, MainStart } from '../../../server/main/feature.ts';
+import { awaitedElsewhere } from '../../../server/threads/message-handlers.ts';
+import { closedRaftMemory, RaftWords } from '../raft-memory.ts';
+import type { RaftNode } from './raft-node.ts';
+import { prepareRaft } from './raft-start.ts';
+
+/** Finds out who this member is, which decides how the shared memory is made. Ends the server if it cannot be a member. */
+export async function startRaft(given: LoadedSettings, host: Host): Promise<MainStart> {
+  const { loaded, raft } = await prepareRaft(given, host);
+  return {
+    settings: loaded,
+    hashKey: raft.identity.group.hashKey,
+    skipsFiles: !raft.founds,
+    createMemory: (shared) => ({ raft: closedRaftMemory(shared) }),
+    createPart: (acceptor) => raftMainPart(acceptor, raft),
+  };
+}
+
+function raftMainPart(acceptor: Acceptor, node: RaftNode): MainPart {
+  const words = new RaftWords(acceptor.memory.features.raft!);
+  return {
+    messages: {
+      raft: async (message) => acceptor.answer(message, await node.ask(message.request)),
+      'region-stepped': awaitedElsewhere,
+    },
+    recoverable: { raft: oneReply },
+    dataKeeper: {
+      reloadError: 'ERR A member of a Raft group loads its data only at the start',
+      isBehind: () => words.isBehind,
+      compact: () => node.compactLogs(),
+    },
+    afterLoad: () => node.start(acceptor),
+    // A worker may be loading shards.
+    mayEndWorkers: () => !words.isIncomplete,
+    handOver: () => node.shutdownStep('retire'),
+    cancelStop: () => void node.shutdownStep('resume'),
+    beforeStop: () => node.shutdownStep('stop'),
+  };
+}

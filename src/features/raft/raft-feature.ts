@@ -1,0 +1,67 @@
+/** The feature Raft: a group of nodes that commit each write by a majority. */
+
+import { failingWith } from '../../engine/api/feature-declarations.ts';
+import type { Feature } from '../../server/main/feature.ts';
+import { waitaofOptions, waitOptions } from '../replication/wait.ts';
+import { CLIENT_SUBCOMMANDS } from './commands/client-subcommands.ts';
+import { memberRole } from './commands/group-admin.ts';
+import { waitingForCopies } from './commands/quorum-wait.ts';
+import { SENTINEL_COMMANDS } from './commands/sentinel-commands.ts';
+import { memberReplication, raftSection } from './info-raft.ts';
+import type { RaftMemory, RaftWords } from './raft-memory.ts';
+import type { RaftRequest } from './raft-requests.ts';
+import type { RegionToWorker } from './region-messages.ts';
+
+declare module '../../engine/stats/info-source.ts' {
+  interface FeatureContext {
+    raft?: RaftWords;
+  }
+}
+
+declare module '../../engine/api/acceptor-requests.ts' {
+  interface FeatureRequests {
+    raft: { kind: 'raft'; request: RaftRequest };
+  }
+}
+
+declare module '../../server/threads/thread-messages.ts' {
+  interface FeatureMemory {
+    raft?: RaftMemory;
+  }
+  interface FeatureMessagesToWorker {
+    raft: RegionToWorker;
+  }
+  interface FeatureMessagesFromWorker {
+    raft: { kind: 'region-stepped' };
+  }
+}
+
+// The master's data would reach this member only, and the next leader would not have it.
+const noReplicaof = failingWith('ERR REPLICAOF not allowed in a Raft group.');
+
+export const RAFT: Feature = {
+  isOn: (settings) => settings.flag('raft'),
+  commands: SENTINEL_COMMANDS,
+  subcommands: { client: CLIENT_SUBCOMMANDS },
+  replacedCommands: {
+    wait: waitingForCopies(waitOptions),
+    waitaof: waitingForCopies(waitaofOptions),
+    role: ({ server }, _args, reply) => memberRole(server.features.raft!, reply),
+    replicaof: noReplicaof,
+    slaveof: noReplicaof,
+    failover: failingWith('ERR FAILOVER not allowed in a Raft group. Use CLUSTER FAILOVER command instead.'),
+  },
+  info: [
+    {
+      name: 'raft',
+      title: 'Raft',
+      write: raftSection,
+      isDefault: true,
+      appliesTo: ({ features }) => features.raft !== undefined,
+      after: 'cluster',
+    },
+  ],
+  replacedInfo: { replication: ({ features }, fields) => memberReplication(features.raft!, fields) },
+  main: async (loaded, host) => (await import('./node/raft-main.ts')).startRaft(loaded, host),
+  worker: async (worker) => (await import('./raft-worker.ts')).raftWorkerPart(worker),
+};

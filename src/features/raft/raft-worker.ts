@@ -1,0 +1,64 @@
+/** Raft on a worker: where commands run, when their replies leave, and on worker 0 the committed rounds. */
+
+import type { MessageHandlers } from '../../server/threads/message-handlers.ts';
+import type { WorkerPart } from '../../server/worker/worker-part.ts';
+import type { WorkerThread } from '../../server/worker/worker-thread.ts';
+import { QuorumWaits } from './data/quorum-waits.ts';
+import { RaftPlacement } from './data/raft-placement.ts';
+import { RoundQueue } from './data/round-queue.ts';
+import { REGION_STEPS } from './data/worker-regions.ts';
+import { CommandRelay } from './proxy/command-relay.ts';
+import { raftClient } from './raft-client.ts';
+import { RaftWords, READ_MODE } from './raft-memory.ts';
+import type { RegionToWorker } from './region-messages.ts';
+
+/** A stop waits only this long for held output, because a majority may never answer. */
+const STOP_TIMEOUT_MS = 500;
+
+/** Creates the part, and lets Raft decide about the worker's commands and replies. */
+export function raftWorkerPart(worker: WorkerThread): WorkerPart {
+  const { settings, control } = worker;
+  const raft = new RaftWords(worker.start.features.raft!);
+  const placement = new RaftPlacement(raft, worker.engine);
+  const relay = (placement.relay = new CommandRelay(worker, placement.gate));
+  worker.outbox.commitWait = quorumWaits(worker, raft);
+  settings.onChange(() => {
+    placement.ledger.standardMode = READ_MODE[settings.text('raft-reads') as keyof typeof READ_MODE];
+  });
+  let rounds: RoundQueue | null = null;
+  const messages: MessageHandlers<RegionToWorker> = {
+    'apply-from': ({ port }) => {
+      rounds = new RoundQueue(worker, port);
+    },
+    'region-step': async ({ step, shards }) => {
+      await REGION_STEPS[step](worker, shards);
+      control.send({ kind: 'region-stepped' });
+    },
+  };
+  const shards = raft.regionOfShard.length;
+  return {
+    messages,
+    tasks: [{ name: 'connect subscribers to members that are back', everyMs: 250, run: () => relay.sweep() }],
+    onSetting: {
+      'raft-regions': () =>
+        settings.number('raft-regions') > shards ? `there cannot be more regions than the ${shards} shards` : null,
+    },
+    stopTimeoutMs: STOP_TIMEOUT_MS,
+    onWake() {
+      relay.noteChanges();
+      rounds?.continue();
+    },
+    restoreClient: (session, states) => void Object.assign(raftClient(session), states.raft),
+  };
+}
+
+function quorumWaits({ host, durability, executor, server }: WorkerThread, raft: RaftWords): QuorumWaits {
+  return new QuorumWaits({
+    raft,
+    journals: durability.journals,
+    batch: executor.batch,
+    steadyMs: host.clock.steadyMs,
+    ringRaftThread: () => durability.control.ringJournalThread(),
+    countError: (line) => server.errorStats.count(line, 1, line.length),
+  });
+}

@@ -1,0 +1,49 @@
+/** What a master keeps for the connection of a replica. */
+
+import { ClientState } from '../../engine/api/client-state.ts';
+import type { Session } from '../../engine/api/session.ts';
+import { defaultReplicaOptions } from '../../storage/backlog/replica-options.ts';
+
+declare module '../../engine/api/client-state.ts' {
+  interface ClientStates {
+    replication?: ReplicaClient;
+  }
+}
+
+/** What sends the replication stream to a replica (src/features/replication/master/replica-feed.ts). */
+export interface ReplicaFeedLink {
+  /** Everything that was written before has left. */
+  continue(): void;
+  /** REPLCONF ACK. `synced`: the offset that is on its disk; -1: it did not tell. `hasStopped`: it cannot apply what follows. */
+  acknowledge(offset: number, synced: number, hasStopped: boolean): void;
+  /** The connection has closed. */
+  end(): void;
+}
+
+export class ReplicaClient extends ClientState {
+  /** What the replica has told about itself with REPLCONF. */
+  readonly options = defaultReplicaOptions();
+  /** It is null until the replica has asked for the stream. */
+  feed: ReplicaFeedLink | null = null;
+
+  override get mayTimeOut(): boolean {
+    return this.feed === null;
+  }
+
+  override get isBoundToWorker(): boolean {
+    return true;
+  }
+
+  override onOutputSent(): void {
+    this.feed?.continue();
+  }
+
+  override close(): void {
+    this.feed?.end();
+  }
+}
+
+/** Returns the state of a connection, which counts as that of a replica from now on. */
+export function replicaClient(session: Session): ReplicaClient {
+  return session.states.replication ?? session.addState('replication', new ReplicaClient());
+}

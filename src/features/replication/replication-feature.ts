@@ -1,0 +1,45 @@
+/** The feature replication: masters, replicas and the change feed. It is always on, because REPLICAOF can come at any time. */
+
+import type { Feature } from '../../server/main/feature.ts';
+import { FEED_COMMANDS } from './feed/feed-commands.ts';
+import type { FeedReaders } from './feed/feed-readers.ts';
+import { replication } from './info-replication.ts';
+import type { ReplicaFeeds } from './master/replica-feeds.ts';
+import { REPLICATION_COMMANDS } from './replication-commands.ts';
+import type { ReplicationMain } from './replication-main.ts';
+import type { ReplicationRequest, SyncFromWorker, SyncToWorker } from './sync-messages.ts';
+
+declare module '../../engine/stats/info-source.ts' {
+  interface FeatureContext {
+    replication?: { readonly feeds: ReplicaFeeds; readonly readers: FeedReaders };
+  }
+}
+
+declare module '../../engine/api/acceptor-requests.ts' {
+  interface FeatureRequests {
+    replication: ReplicationRequest;
+  }
+}
+
+declare module '../../server/threads/thread-messages.ts' {
+  interface FeatureMessagesToWorker {
+    replication: SyncToWorker;
+  }
+  interface FeatureMessagesFromWorker {
+    replication: SyncFromWorker;
+  }
+}
+
+declare module '../../server/main/feature.ts' {
+  interface MainFeatures {
+    replication?: ReplicationMain;
+  }
+}
+
+export const REPLICATION: Feature = {
+  isOn: () => true,
+  commands: [...REPLICATION_COMMANDS, ...FEED_COMMANDS],
+  info: [{ name: 'replication', title: 'Replication', write: replication, isDefault: true, after: 'stats' }],
+  main: async () => ({ createPart: (await import('./replication-main.ts')).replicationMainPart }),
+  worker: async (worker) => (await import('./replication-worker.ts')).replicationWorkerPart(worker),
+};

@@ -1,0 +1,105 @@
+/** Replication on the main thread: the role, full synchronizations and failovers. */
+
+import type { Asker } from '../../engine/api/acceptor-requests.ts';
+import { systemFiles } from '../../env/files.ts';
+import type { Acceptor } from '../../server/main/acceptor.ts';
+import { oneReply } from '../../server/main/acceptor-failures.ts';
+import type { MainPart } from '../../server/main/feature.ts';
+import { awaitedElsewhere, type MessageHandlers } from '../../server/threads/message-handlers.ts';
+import type { PeriodicTask } from '../../server/threads/periodic-tasks.ts';
+import { Failover } from './master/failover.ts';
+import { FullSyncs } from './master/full-syncs.ts';
+import { ReplicaWatch } from './master/replica-watch.ts';
+import { ShutdownWait } from './master/shutdown-wait.ts';
+import { restoreApplyError } from './replica/apply-errors.ts';
+import { resumeHistory, saveHistory } from './replica/history-restart.ts';
+import { ReplicaRole } from './replica/replica-role.ts';
+import { SyncRun } from './replica/sync-run.ts';
+import type { ReplicationRequest, SyncFromWorker } from './sync-messages.ts';
+
+/** What other features may use. */
+export interface ReplicationMain {
+  readonly role: ReplicaRole;
+  readonly replicaWatch: ReplicaWatch;
+  readonly fullSyncs: FullSyncs;
+  readonly failover: Failover;
+}
+
+/** Creates the part, and sets `acceptor.features.replication`. */
+export function replicationMainPart(acceptor: Acceptor): MainPart {
+  const { host, settings, log, access, stream, clientPause, saves, snapshots, supervisor } = acceptor;
+  const replicaWatch = new ReplicaWatch(settings, access, stream);
+  const role = new ReplicaRole(acceptor);
+  const failover = new Failover({ host, settings, stream, clientPause, role, log });
+  const fullSyncs = new FullSyncs({
+    host,
+    settings,
+    log,
+    files: systemFiles,
+    access,
+    saves,
+    snapshots,
+    stream,
+    supervisor,
+  });
+  const shutdownWait = new ShutdownWait({ host, settings, log, stream, clientPause });
+  const main = (acceptor.features.replication = { role, replicaWatch, fullSyncs, failover });
+  return {
+    messages: messageHandlers(acceptor, main),
+    recoverable: { failover: oneReply },
+    tasks: periodicTasks(acceptor, main),
+    async afterLoad() {
+      await replicaWatch.countGoodReplicas(host.clock.monotonicMs());
+      restoreApplyError(settings, stream, log);
+    },
+    endLoading: () => resumeHistory(acceptor),
+    async afterStart() {
+      if (settings.text('replicaof') !== '' || stream.applyError.exists) await role.follow();
+    },
+    // A worker may still get a snapshot file to close.
+    mayEndWorkers: () => !fullSyncs.isRunning,
+    drain: () => shutdownWait.wait(),
+    interruptDrain: (how) => shutdownWait.interrupt(how),
+    cancelStop: () => shutdownWait.release(),
+    afterStop: () => saveHistory(acceptor),
+  };
+}
+
+function messageHandlers(
+  acceptor: Acceptor,
+  { role, replicaWatch, fullSyncs, failover }: ReplicationMain,
+): MessageHandlers<SyncFromWorker | (ReplicationRequest & Asker)> {
+  return {
+    'full-sync': ({ replica }) => fullSyncs.add(replica),
+    replicate: () => role.follow(),
+    failover: async (message) => {
+      await (message.order === null ? failover.abort() : failover.start(message.order));
+      acceptor.answer(message, '+OK\r\n');
+    },
+    'handed-over': ({ problem }) => failover.answered(problem),
+    'begin-sync': (order) => new SyncRun(acceptor, order).run(),
+    'replicas-changed': () => {
+      fullSyncs.tick();
+      return replicaWatch.countGoodReplicas(acceptor.host.clock.monotonicMs());
+    },
+    'sync-loaded': awaitedElsewhere,
+    'data-swapped': awaitedElsewhere,
+  };
+}
+
+function periodicTasks(
+  { host, settings, stream }: Acceptor,
+  { fullSyncs, replicaWatch }: ReplicationMain,
+): PeriodicTask[] {
+  return [
+    { name: 'begin full synchronizations', everyMs: 100, run: () => fullSyncs.tick() },
+    { name: 'count replicas', everyMs: 1000, run: (nowMs) => host.watch(replicaWatch.tick(nowMs)) },
+    {
+      name: 'ping replicas',
+      get everyMs() {
+        return settings.number('repl-ping-replica-period') * 1000;
+      },
+      run: () => stream.ping(),
+    },
+  ];
+}

@@ -1,0 +1,123 @@
+/** Replication on a worker: the feeds of its replicas, its readers of the change feed, and on worker 0 the link to the master. */
+
+import { NO_SESSION } from '../../engine/api/acceptor-requests.ts';
+import { systemFiles } from '../../env/files.ts';
+import { shardsOf } from '../../server/persistence/load-shares.ts';
+import type { LoadJob } from '../../server/persistence/worker-replay.ts';
+import { underAllLatches } from '../../server/threads/all-latches.ts';
+import type { MessageHandlers } from '../../server/threads/message-handlers.ts';
+import type { WorkerPart } from '../../server/worker/worker-part.ts';
+import type { WorkerThread } from '../../server/worker/worker-thread.ts';
+import { STATE } from '../../storage/shard/shared-memory.ts';
+import { FeedReaders } from './feed/feed-readers.ts';
+import { switchFeed } from './feed/feed-switch.ts';
+import { hasFewReplicas } from './master/good-replicas.ts';
+import { ReplicaFeeds } from './master/replica-feeds.ts';
+import { swapData } from './replica/data-swap.ts';
+import { MasterLink } from './replica/master-link.ts';
+import { switchRole } from './replica/role-switch.ts';
+import { syncLoadSteps } from './replica/sync-load.ts';
+import type { SyncLoadRequest, SyncToWorker } from './sync-messages.ts';
+
+/** Creates the part, and sets `server.features.replication`. */
+export function replicationWorkerPart(worker: WorkerThread): WorkerPart {
+  const { host, start, executor, limits, settings, control, durability, counters } = worker;
+  const feeds = new ReplicaFeeds({
+    host,
+    files: systemFiles,
+    log: worker.replication,
+    worker: start.worker,
+    limits,
+    settings,
+    control,
+    durability,
+    ctx: executor.ctx,
+    counters,
+  });
+  const readers = new FeedReaders(worker.blocked, executor.batch, start.worker);
+  const masterLink = start.worker === 0 ? new MasterLink(worker) : null;
+  worker.server.features.replication = { feeds, readers };
+  return {
+    messages: messageHandlers(worker, feeds, masterLink),
+    onSetting: settingEffects(worker),
+    tasks: [
+      { name: 'tell readers of the change feed that it has ended', everyMs: 1000, run: () => readers.continue() },
+      { name: 'disconnect replicas that are too slow', everyMs: 1000, run: (nowMs) => feeds.sweep(nowMs) },
+      { name: 'retry commands of the master that wait', everyMs: 100, run: () => masterLink?.continue() },
+      { name: 'acknowledge to the master, notice its silence', everyMs: 1000, run: () => masterLink?.sweep() },
+    ],
+    onWake() {
+      feeds.continue();
+      masterLink?.continue();
+      readers.continue();
+    },
+    onKill: () => masterLink?.closeIfKilled(),
+  };
+}
+
+function messageHandlers(
+  worker: WorkerThread,
+  feeds: ReplicaFeeds,
+  masterLink: MasterLink | null,
+): MessageHandlers<SyncToWorker> {
+  return {
+    follow: ({ hasNewMaster }) => {
+      if (hasNewMaster) {
+        worker.blocked.endWrites();
+        worker.server.features.migrate?.noteNewMaster();
+      }
+      masterLink?.follow();
+    },
+    'load-sync': (request) => worker.loader.begin(loadSnapshot(worker, request)),
+    'swap-data': (swap) => swapData(worker, swap),
+    'sync-ended': ({ failure }) => masterLink!.syncEnded(failure),
+    'sync-step': ({ client, step }) => feeds.takeStep(client, step),
+  };
+}
+
+/** Loads the worker's share of the shards from the snapshot of the master. */
+function* loadSnapshot({ access, loader }: WorkerThread, request: SyncLoadRequest): LoadJob {
+  const reader = request.share.part;
+  const ringWorker = (worker: number): void => access.ringWorker(worker);
+  const parts = loader.rdbParts(shardsOf(request.share), 0, access.headers[reader]);
+  const outcome = yield* syncLoadSteps(request.source, { ...parts, ...request, reader, ringWorker });
+  yield* loader.waitForDelay();
+  return { kind: 'sync-loaded', outcome };
+}
+
+function settingEffects({
+  host,
+  start,
+  settings,
+  access,
+  control,
+  replication: stream,
+}: WorkerThread): WorkerPart['onSetting'] {
+  const checkReplicas = (): null => {
+    const areFew = hasFewReplicas(settings, stream.replicas, host.clock.monotonicMs());
+    underAllLatches(access, () => access.setState(STATE.fewReplicas, areFew));
+    return null;
+  };
+  const replicate = (): null => {
+    underAllLatches(access, () => switchRole(settings, access, stream));
+    checkReplicas();
+    control.send({ kind: 'replicate', worker: start.worker, session: NO_SESSION });
+    return null;
+  };
+  return {
+    'min-replicas-to-write': checkReplicas,
+    'min-replicas-max-lag': checkReplicas,
+    replicaof: () => {
+      stream.link.reset();
+      return replicate();
+    },
+    'replica-read-only': replicate,
+    'replica-serve-stale-data': replicate,
+    'replica-ignore-apply-errors': replicate,
+    'feed-backlog-size': () => {
+      if ((access.stateBits() & STATE.loading) !== 0) return 'the data set is being loaded';
+      underAllLatches(access, () => switchFeed(settings, access, stream));
+      return null;
+    },
+  };
+}

@@ -1,0 +1,107 @@
+/**
+ * A feature: something that the server can be built without. The core knows features only by this interface, and src/features/list.ts
+ * names them. Declarations are loaded always; `main` and `worker` load their code with `import()`, and only if the feature is on.
+ */
+
+import { CORE_COMMANDS } from '../../commands/command-table.ts';
+import type { LoadedSettings } from '../../config/settings-parser.ts';
+import { addSettings } from '../../config/settings-table.ts';
+import { CommandTable } from '../../engine/api/command.ts';
+import { withFeatureCommands } from '../../engine/api/feature-declarations.ts';
+import type { FeatureSet } from '../../engine/api/feature-set.ts';
+import type { Host } from '../../env/host.ts';
+import type { SharedMemory } from '../../storage/shard/shared-memory.ts';
+import type { MessageHandlers } from '../threads/message-handlers.ts';
+import type { PeriodicTask } from '../threads/periodic-tasks.ts';
+import type { FeatureMemory, FromWorker } from '../threads/thread-messages.ts';
+import type { WorkerFeature } from '../worker/worker-part.ts';
+import type { Acceptor } from './acceptor.ts';
+import type { RecoverableRequests } from './acceptor-failures.ts';
+import type { ShutdownHooks } from './shutdown.ts';
+
+export interface Feature extends WorkerFeature {
+  /** Is called on the main thread before the shared memory exists. It may end the server. */
+  main?(loaded: LoadedSettings, host: Host): Promise<MainStart>;
+}
+
+/** What a feature has found out before the shared memory exists. */
+export interface MainStart {
+  /** The settings to start with, if the feature has changed some. */
+  readonly settings?: LoadedSettings;
+  /** The key of the keyspace hash, if it must agree with that of other nodes. */
+  readonly hashKey?: [number, number];
+  /** True if the data must not be loaded from the files of the directory. */
+  readonly skipsFiles?: boolean;
+  /** Creates the feature's shared memory, which every thread gets. */
+  createMemory?(shared: SharedMemory): FeatureMemory;
+  /** Creates the feature's part. The acceptor is complete by then, but has not started. */
+  createPart(acceptor: Acceptor): MainPart;
+}
+
+/** What a feature adds to the main thread. Each hook is called for all features, in the order of their list. */
+export interface MainPart extends ShutdownHooks {
+  /** Handlers of the feature's own messages from workers. */
+  readonly messages?: Partial<MessageHandlers<FromWorker>>;
+  /** The requests whose handlers may throw without ending the server. They must answer as their last step. */
+  readonly recoverable?: RecoverableRequests;
+  readonly tasks?: readonly PeriodicTask[];
+  readonly dataKeeper?: DataKeeper;
+  /** The ports are open; no worker has started. */
+  beforeLoad?(): Promise<void>;
+  /** The data is loaded, and clients still get LOADING. */
+  afterLoad?(): Promise<void>;
+  /** Is called under all latches, just before commands may run. */
+  endLoading?(): void;
+  /** Commands may run, but new connections may still wait. */
+  beforeAccept?(): Promise<void>;
+  /** The last step of the start. */
+  afterStart?(): Promise<void>;
+  /** CONFIG SET has changed ports or addresses. */
+  afterListen?(): Promise<void>;
+  /** Returns false while no worker may end. */
+  mayEndWorkers?(): boolean;
+}
+
+/** Keeps the data durable in place of the journal files. */
+export interface DataKeeper {
+  /** The error of DEBUG RELOAD. */
+  readonly reloadError: string;
+  /** Returns true while memory may lack committed data. */
+  isBehind(): boolean;
+  /** Does what BGREWRITEAOF asks for. Resolves with null, or why it failed. */
+  compact(): Promise<string | null>;
+}
+
+/** What the features of the main thread see of each other. Each adds an optional member by declaration merging, and sets it if it is on. */
+// biome-ignore lint/suspicious/noEmptyInterface: features add the members
+export interface MainFeatures {}
+
+/** Registers what `features` declare in this thread. Call it once, before settings are read. */
+export function declareFeatures(features: readonly Feature[]): FeatureSet<Feature> {
+  for (const { settings = [] } of features) addSettings(settings);
+  return { features, commands: new CommandTable(withFeatureCommands(CORE_COMMANDS, features)) };
+}
+
+/** What the features that are on have found out, and the settings after their changes. */
+export interface PreparedStart {
+  readonly loaded: LoadedSettings;
+  readonly commands: CommandTable;
+  readonly starts: readonly MainStart[];
+}
+
+/** Calls `main` of the features that are on. */
+export async function prepareFeatures(
+  { features, commands }: FeatureSet<Feature>,
+  given: LoadedSettings,
+  host: Host,
+): Promise<PreparedStart> {
+  let loaded = given;
+  const starts: MainStart[] = [];
+  for (const feature of features) {
+    if (feature.main === undefined || !feature.isOn({ flag: (name) => loaded.values.get(name) === 1 })) continue;
+    const start = await feature.main(loaded, host);
+    loaded = start.settings ?? loaded;
+    starts.push(start);
+  }
+  return { loaded, commands, starts };
+}

@@ -1,0 +1,15 @@
+/** Closes connections that the server does not serve. */
+import type net from 'node:net';
+
+export const TOO_MANY = '-ERR max number of clients reached\r\n';
+
+/** Does not wait for the client to close its side: the connection would keep a file descriptor. */
+export function closeWith(socket: net.Socket, text: string): void {
+  socket.on('error', () => socket.destroy());
+  socket.write(text, () => socket.destroy());
+}
+
+/** Refuses a connection beyond maxclients. */
+export function refuseTooMany(socket: net.Socket): void {
+  closeWith(socket, TOO_MANY);
+}
