@@ -27,6 +27,18 @@ const ENTRIES = [
 ];
 
 /**
+ * By entry: modules that every server imports on demand. They share one file with all that they import, so that features which are off
+ * do not cut it into pieces.
+ */
+const ALWAYS_LOADED: Readonly<Record<string, RegExp>> = {
+  'src/main': /\/(features\/list|main\/acceptor|start-options|replication-main)\.ts$/,
+  'workers/shard': /\/(features\/list|worker-thread|key-moves|replication-worker)\.ts$/,
+};
+
+/** What an entry needs before it has started the first worker, or when it is the client program. It must not wait for the large file. */
+const EARLY = /\/(env\/[a-z-]+|supervisor|worker-count|settings-parser)\.ts$/;
+
+/**
  * Takes the modules of Node.js with `getBuiltinModule`. An `import` reads all exports of a module, also those that Node.js loads only on
  * demand (Web Crypto, fs/promises, WebSocket), in each thread. Lines keep their numbers, so the source map stays true.
  */
@@ -41,6 +53,16 @@ const BUILTINS_WITHOUT_IMPORT: Plugin = {
     return { code: code.replace(imports, declare), map: null };
   },
 };
+
+/** Features import `<name>-main.ts` only on the main thread, and `<name>-worker.ts` only on workers. So each bundle needs one of them. */
+function withoutOtherThread(entry: string): Plugin {
+  const unused = entry === 'src/main' ? '-worker.ts' : '-main.ts';
+  return {
+    name: 'without the other thread',
+    resolveDynamicImport: (id, importer) =>
+      importer?.endsWith('-feature.ts') && id.endsWith(unused) ? { id, external: true } : null,
+  };
+}
 
 export interface BuiltFile {
   /** From the bundle's folder, with `/`. */
@@ -65,13 +87,14 @@ async function bundleEntries(entries: readonly string[]): Promise<BuiltFile[]> {
     // the oldest version that package.json promises
     transform: { target: 'node22.12' },
     external: [/^node:/, ...Object.keys(dependencies)],
-    plugins: [BUILTINS_WITHOUT_IMPORT],
+    plugins: [BUILTINS_WITHOUT_IMPORT, withoutOtherThread(entries[0])],
   });
   const { output } = await build.generate({
     format: 'esm',
     entryFileNames: '[name].js',
     // modules name the threads' entries from where they lie themselves
     chunkFileNames: 'src/server/[name]-[hash].js',
+    codeSplitting: { groups: groupsOf(entries[0]) },
     sourcemap: true,
     sourcemapExcludeSources: true,
     // the names stay, for crash reports
@@ -86,6 +109,11 @@ async function bundleEntries(entries: readonly string[]): Promise<BuiltFile[]> {
       throw new Error(`${part.fileName} is not ASCII: ${part.code.slice(other.index - 50).slice(0, 60)}`);
     return { name: part.fileName, text: part.code };
   });
+}
+
+function groupsOf(entry: string) {
+  const test = ALWAYS_LOADED[entry];
+  return test === undefined ? [] : [{ name: 'early', test: EARLY, priority: 1 }, { name: 'core', test }];
 }
 
 /** What programs import. It lies as deep as the modules that start threads. */

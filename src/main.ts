@@ -47,8 +47,7 @@ if (typeof process.execve === 'function') {
   if (opener !== null) process.execve(opener.path, opener.args, { ...env, ...wanted, ...opener.env });
   if (Object.keys(wanted).length > 0) process.execve(process.execPath, args, { ...env, ...wanted });
 }
-const { favourInlining, startWithYoungRoom } = await import('./env/compiler.ts');
-favourInlining();
+const { startWithYoungRoom } = await import('./env/compiler.ts');
 startWithYoungRoom();
 const { findModulesByPath } = await import('./env/source-modules.ts');
 findModulesByPath(import.meta.filename);

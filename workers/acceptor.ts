@@ -1,6 +1,7 @@
 /** The main thread: starts the server. See src/server/main/acceptor.ts. */
 
 import { informationWanted } from '../src/config/settings-parser.ts';
+import { favourInlining } from '../src/env/compiler.ts';
 import { processHost } from '../src/env/host.ts';
 import { startWorkerThread } from '../src/server/threads/supervisor.ts';
 import { mostWorkers, wantedWorkers } from '../src/server/threads/worker-count.ts';
@@ -18,6 +19,8 @@ export async function startServer(args: readonly string[]): Promise<void> {
   const setting = start.values.get('workers') as number;
   const length = wantedWorkers(setting, mostWorkers(start.values.get('max-workers') as number, setting));
   const workers = Array.from({ length }, (_, worker) => first[worker] ?? startWorkerThread(worker));
+  // With other flags, V8 rejects the compiled code of Node's own modules. So they change after the workers have loaded, and before the data.
+  void Promise.all(workers.map((worker) => new Promise((resolve) => worker.once('message', resolve)))).then(favourInlining);
   const [{ Acceptor }, { prepareFeatures }] = await Promise.all([
     import('../src/server/main/acceptor.ts'),
     import('../src/server/main/feature.ts'),

@@ -1,4 +1,4 @@
-/** V8 flags for a server, which starts quickly and then runs the same few functions for days. Set them before the first thread starts. */
+/** V8 flags for a server, which starts quickly and then runs the same few functions for days. They hold for all threads. */
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 
