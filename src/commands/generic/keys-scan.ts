@@ -12,7 +12,7 @@ import { ScanRequest } from '../../engine/api/scan-request.ts';
 import { SHARD_CHOICE } from '../../engine/api/spec.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
-import { TYPE_NAMES } from '../../storage/keyspace/entry.ts';
+import { typeName } from '../../storage/keyspace/data-type-table.ts';
 import type { GlobPattern } from '../../storage/keyspace/glob-pattern.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 
@@ -51,7 +51,7 @@ function matches(ks: Keyspace, h: number, pattern: GlobPattern): boolean {
 }
 
 function isWanted(ks: Keyspace, h: number, args: Args): boolean {
-  if (request.type !== 0 && !args.equalsIgnoreCase(request.type, TYPE_NAMES[ks.typeOf(h)])) return false;
+  if (request.type !== 0 && !args.equalsIgnoreCase(request.type, typeName(ks.typeOf(h)))) return false;
   return matches(ks, h, request.pattern);
 }
 

@@ -2,7 +2,7 @@
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
-import { TYPE_NAMES } from '../../storage/keyspace/entry.ts';
+import { typeName } from '../../storage/keyspace/data-type-table.ts';
 import { GENERIC_EVENT } from '../../storage/keyspace/key-events.ts';
 
 /** By argument of the running DEL: 1 if the key existed. Used if the keys are in several shards. */
@@ -60,5 +60,5 @@ export function touch(ctx: CommandContext, args: Args, reply: ReplyWriter): void
 
 export function type(ctx: CommandContext, _args: Args, reply: ReplyWriter): void {
   const h = ctx.findPeek(1);
-  reply.simple(h === 0 ? 'none' : TYPE_NAMES[ctx.ks.typeOf(h)]);
+  reply.simple(h === 0 ? 'none' : typeName(ctx.ks.typeOf(h)));
 }

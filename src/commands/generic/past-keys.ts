@@ -8,7 +8,7 @@ import { reportedSpaces } from '../../engine/api/reported-shards.ts';
 import { ScanRequest } from '../../engine/api/scan-request.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
-import { TYPE_NAMES } from '../../storage/keyspace/entry.ts';
+import { typeName } from '../../storage/keyspace/data-type-table.ts';
 import { hasHashTag, nextReported, SHARD_STEP } from './keys-scan.ts';
 
 const request = new ScanRequest(1);
@@ -55,7 +55,7 @@ export function pastScan(ctx: CommandContext, args: Args, reply: ReplyWriter): v
 function scanBucket(ctx: CommandContext, table: PastTable, bucket: number, names: string[]): number {
   let seen = 0;
   for (table.walk.onlyBucket(bucket); nextKey(ctx, table); seen++) {
-    const hasType = request.type === 0 || ctx.args.equalsIgnoreCase(request.type, TYPE_NAMES[table.keys.type]);
+    const hasType = request.type === 0 || ctx.args.equalsIgnoreCase(request.type, typeName(table.keys.type));
     if (hasType && matches(table)) names.push(nameOf(table));
   }
   return Math.max(seen, 1);

@@ -8,6 +8,10 @@ import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 
+/** Together about 32,000 keys, which holds the latches for a few milliseconds. */
+const FREE_STEPS = 128;
+const BLOCKS_PER_STEP = 256;
+
 export function dbsize(ctx: CommandContext, _args: Args, reply: ReplyWriter): void {
   let keys = 0;
   for (const ks of reportedSpaces(ctx)) keys += ks.count(ctx.db);
@@ -15,7 +19,7 @@ export function dbsize(ctx: CommandContext, _args: Args, reply: ReplyWriter): vo
   reply.integer(keys);
 }
 
-/** ASYNC and SYNC do the same: the keys are gone at once, and their memory is freed in steps. */
+/** With ASYNC and with SYNC the keys are gone at once, and the memory of a large data set is freed in steps. */
 function flushModeFits(args: Args): boolean {
   return (
     args.count === 1 || (args.count === 2 && (args.equalsIgnoreCase(1, 'sync') || args.equalsIgnoreCase(1, 'async')))
@@ -26,11 +30,22 @@ function flushDatabase(ctx: CommandContext, ks: Keyspace, db: number): void {
   ctx.dirty += ctx.flush(ks, db);
 }
 
+/** Frees a small data set before the reply, as Redis does, so that INFO shows the effect at once. A batch may still be undone. */
+function freeSome(ctx: CommandContext, args: Args): void {
+  if (ctx.isBatch || ctx.isRecord || (args.count === 2 && args.equalsIgnoreCase(1, 'async'))) return;
+  let steps = FREE_STEPS;
+  for (let i = 0; i < ctx.heldCount; i++) {
+    const ks = ctx.spaceOf(ctx.held[i]);
+    while (steps > 0 && ks.hasDropped && ks.freeDropped(BLOCKS_PER_STEP)) steps--;
+  }
+}
+
 export function flushdb(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   if (!flushModeFits(args)) return reply.error(ERR.SYNTAX);
   ctx.effectInAll(ctx.db, 1).argText('FLUSHDB');
   for (let i = 0; i < ctx.heldCount; i++) flushDatabase(ctx, ctx.spaceOf(ctx.held[i]), ctx.db);
   ctx.dirty++;
+  freeSome(ctx, args);
   reply.ok();
 }
 
@@ -42,6 +57,7 @@ export function flushall(ctx: CommandContext, args: Args, reply: ReplyWriter): v
     for (let db = 0; db < ks.databases; db++) flushDatabase(ctx, ks, db);
   }
   ctx.dirty++;
+  freeSome(ctx, args);
   reply.ok();
 }
 

@@ -3,6 +3,7 @@
 import type { Setting } from '../../config/setting.ts';
 import type { SettingsStore } from '../../config/settings-store.ts';
 import type { SettingName } from '../../config/settings-table.ts';
+import type { DataType } from '../../storage/keyspace/data-type.ts';
 import { CORE_SECTIONS, type InfoSection, type InfoWriter } from '../stats/info.ts';
 import type { CommandSpec, SessionHandler } from './spec.ts';
 
@@ -16,6 +17,7 @@ export interface FeatureDeclarations {
   /** Handlers that replace those of session commands while the feature is on, by command name. */
   readonly replacedCommands?: Readonly<Record<string, SessionHandler>>;
   readonly settings?: readonly Setting<SettingName>[];
+  readonly types?: readonly DataType[];
   readonly info?: readonly FeatureSection[];
   /** Writers that replace those of INFO sections while the feature is on, by section name. */
   readonly replacedInfo?: Readonly<Record<string, InfoWriter>>;

@@ -10,7 +10,8 @@
  */
 import { LiveView } from '../../../native-free-shm/block-view.ts';
 import { Args } from '../../resp/args.ts';
-import { MAX_KEY_BYTES, NO_DEADLINE, TYPE_NAMES, TYPE_STREAM, TYPE_STRING } from '../../storage/keyspace/entry.ts';
+import { typeName } from '../../storage/keyspace/data-type-table.ts';
+import { MAX_KEY_BYTES, NO_DEADLINE, TYPE_STREAM, TYPE_STRING } from '../../storage/keyspace/entry.ts';
 import { STREAM_EVENT } from '../../storage/keyspace/key-events.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 import { historyKey } from '../../storage/keyspace/own-keys.ts';
@@ -62,7 +63,7 @@ export function oldValueOf(ks: Keyspace, h: number): OldValue {
   writer.entry(h);
   const bytes = writer.type === TYPE_STRING ? writer.stringBytes() : payload(ks, writer);
   if (bytes === null || bytes.length > MOST_BYTES) return NOT_KEPT;
-  return { type: TYPE_NAMES[writer.type], value: bytes.toString('latin1'), expires: writer.deadline };
+  return { type: typeName(writer.type), value: bytes.toString('latin1'), expires: writer.deadline };
 }
 
 function payload(ks: Keyspace, writer: RdbValueWriter): Buffer | null {

@@ -10,6 +10,7 @@ import { CommandTable } from '../../engine/api/command.ts';
 import { withFeatureCommands } from '../../engine/api/feature-declarations.ts';
 import type { FeatureSet } from '../../engine/api/feature-set.ts';
 import type { Host } from '../../env/host.ts';
+import { addDataTypes } from '../../storage/keyspace/data-type-table.ts';
 import type { SharedMemory } from '../../storage/shard/shared-memory.ts';
 import type { MessageHandlers } from '../threads/message-handlers.ts';
 import type { PeriodicTask } from '../threads/periodic-tasks.ts';
@@ -78,7 +79,10 @@ export interface MainFeatures {}
 
 /** Registers what `features` declare in this thread. Call it once, before settings are read. */
 export function declareFeatures(features: readonly Feature[]): FeatureSet<Feature> {
-  for (const { settings = [] } of features) addSettings(settings);
+  for (const { settings = [], types = [] } of features) {
+    addSettings(settings);
+    addDataTypes(types);
+  }
   return { features, commands: new CommandTable(withFeatureCommands(CORE_COMMANDS, features)) };
 }
 

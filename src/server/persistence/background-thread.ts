@@ -1,6 +1,7 @@
 /** The background thread, as the acceptor uses it. Its tasks are the exports of workers/background.ts. */
 import type { Piscina } from 'piscina';
 import type { Host } from '../../env/host.ts';
+import { hasFeatureTypes } from '../../storage/keyspace/data-type-table.ts';
 import { threadUrl } from '../../env/thread-url.ts';
 import type { SaveResult, SaveTask, SyncResult, SyncTask, WarmUpTask } from '../threads/background-tasks.ts';
 
@@ -75,6 +76,7 @@ async function startThread(host: Host): Promise<Piscina> {
       filename: threadUrl('background').href,
       minThreads: 1,
       maxThreads: 1,
+      workerData: { needsFeatures: hasFeatureTypes() },
       trackUnmanagedFds: false,
     });
     // the pool replaces a thread that has failed, so several errors can come, also after destroy()

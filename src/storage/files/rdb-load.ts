@@ -5,12 +5,12 @@
 import type { HalfSipHash } from '../../../native-free-shm/half-siphash.ts';
 import { acquireAllOrBusy, type Latch, releaseAll } from '../../../native-free-shm/latch.ts';
 import type { Files } from '../../env/files.ts';
+import { skipRdbValue } from '../keyspace/data-type-table.ts';
 import { MAX_EXPIRY_MS, NO_DEADLINE, TYPE_STRING } from '../keyspace/entry.ts';
 import { setUsage } from '../keyspace/key-usage.ts';
 import type { Keyspace } from '../keyspace/keyspace.ts';
 import { RDB_OPCODE, RDB_TYPE } from '../keyspace/rdb-types.ts';
 import { RdbValueReader, READ } from '../keyspace/rdb-value-reader.ts';
-import { skipRdbValue } from '../keyspace/rdb-value-skip.ts';
 import { slotOf } from '../keyspace/slot.ts';
 import { DamagedRdbError } from '../types/rdb-reader.ts';
 import { RdbFileReader } from './rdb-file-reader.ts';

@@ -1,15 +1,10 @@
 /** Reads the structure of an RDB file. Subclasses handle the entries. */
 
+import { isKnownRdbType } from '../keyspace/data-type-table.ts';
 import { MAX_KEY_BYTES, NO_DEADLINE } from '../keyspace/entry.ts';
 import { readRdbLibrary } from '../keyspace/rdb-library.ts';
 import { RDB_OPCODE, rdbTypeOf } from '../keyspace/rdb-types.ts';
-import {
-  ADVICE_FOR_MODULES,
-  isKnownRdbType,
-  moduleName,
-  refuseRdbType,
-  UnknownRdbError,
-} from '../keyspace/rdb-unknown.ts';
+import { ADVICE_FOR_MODULES, moduleName, refuseRdbType, UnknownRdbError } from '../keyspace/rdb-unknown.ts';
 import { DamagedRdbError } from '../types/rdb-reader.ts';
 import type { RdbInput } from './rdb-input.ts';
 

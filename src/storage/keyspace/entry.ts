@@ -48,9 +48,6 @@ export const TYPE_SORTED_SET = 3;
 export const TYPE_HASH = 4;
 export const TYPE_STREAM = 6;
 
-/** Replies of the TYPE command, by number. */
-export const TYPE_NAMES: readonly string[] = ['string', 'list', 'set', 'zset', 'hash', 'module', 'stream'];
-
 /** In place of a deadline in unix ms: there is none. */
 export const NO_DEADLINE = -1;
 /** The latest expiry time that a key can have, in unix ms. A later one is lowered to it: a double would round it, even beyond 64 bits. */

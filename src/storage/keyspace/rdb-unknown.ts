@@ -20,13 +20,6 @@ export const ADVICE_FOR_MODULES =
 
 const MAX_KEY_SHOWN = 100;
 
-const KNOWN: ReadonlySet<number> = new Set(Object.values(RDB_TYPE).filter((type) => type !== RDB_TYPE.moduleValue));
-
-/** Can values of this RDB_TYPE be read? */
-export function isKnownRdbType(rdbType: number): boolean {
-  return KNOWN.has(rdbType);
-}
-
 /** Throws the error for a value whose type is not known; the reader is at its begin. `key`: its key, if known. */
 export function refuseRdbType(rdbType: number, from: RdbReader, key = ''): never {
   const whose = key === '' ? '' : ` (key '${key.slice(0, MAX_KEY_SHOWN)}')`;

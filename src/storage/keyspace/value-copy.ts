@@ -3,15 +3,12 @@
  * copy and needs no latch. Other copies may use the keyspace between two steps.
  */
 import type { VersionView } from '../../../native-free-shm/block-versions.ts';
-import { HASH_ENCODING } from '../types/hash-value.ts';
-import { LIST_ENCODING } from '../types/list-value.ts';
 import { RdbReader } from '../types/rdb-reader.ts';
 import { RdbWriter } from '../types/rdb-writer.ts';
-import { SET_ENCODING } from '../types/set-value.ts';
-import { ADD_FLAG } from '../types/sorted-set-value.ts';
-import { TYPE_HASH, TYPE_LIST, TYPE_SET, TYPE_STREAM, TYPE_STRING } from './entry.ts';
+import type { CopyBuilder, CopyMethod, Structure } from './data-type.ts';
+import { dataTypeOf } from './data-type-table.ts';
+import { TYPE_STRING } from './entry.ts';
 import type { Keyspace } from './keyspace.ts';
-import { readPairs } from './rdb-hash-reader.ts';
 import { RdbValueReader, READ } from './rdb-value-reader.ts';
 import { RdbValueWriter } from './rdb-value-writer.ts';
 import { ViewedEntry } from './viewed-entry.ts';
@@ -40,12 +37,6 @@ export function needRoom(ks: Keyspace, bytes: number): void {
   if (!ks.reserve(bytes + SLACK_BYTES)) throw new NoRoomForCopy();
 }
 
-function isOneBlock({ type, encoding }: LooseValue): boolean {
-  if (type === TYPE_SET) return encoding !== SET_ENCODING.table;
-  if (type === TYPE_LIST) return encoding === LIST_ENCODING.compact;
-  return type !== TYPE_STREAM && encoding === 0;
-}
-
 export class ValueCopy {
   readonly value: LooseValue;
   /** `read` has taken the last piece. */
@@ -57,8 +48,8 @@ export class ValueCopy {
   private writer: RdbValueWriter | null = null;
   private rdbType = 0;
   private copiedBytes = 0;
-  /** See readPairs. */
-  private earliest = 1;
+  /** It is null if the writer's output is read at once. */
+  private builder: CopyBuilder | null = null;
 
   /** Under the latch. `h`: the entry in the view. */
   constructor(view: VersionView, h: number, to: Keyspace) {
@@ -73,8 +64,12 @@ export class ValueCopy {
 
   read(): void {
     if (this.value.type === TYPE_STRING) this.readString();
-    else if (this.writer === null && isOneBlock(this.value)) this.copyBlock();
+    else if (this.writer === null && this.method === 'block') this.copyBlock();
     else this.isRead = !(this.writer ??= this.openWriter()).step(ELEMENTS_PER_STEP);
+  }
+
+  private get method(): CopyMethod {
+    return dataTypeOf(this.value.type).copy(this.value.encoding);
   }
 
   private readString(): void {
@@ -101,6 +96,8 @@ export class ValueCopy {
     writer.forSkein = true;
     writer.entry(this.h);
     this.rdbType = writer.rdbType();
+    const { method } = this;
+    if (typeof method === 'function') this.builder = method(this.to, this.rdbType, this.value.encoding);
     writer.begin();
     return writer;
   }
@@ -109,20 +106,15 @@ export class ValueCopy {
   build(): void {
     if (this.writer === null) return;
     const { out } = this.writer;
-    const { type } = this.value;
-    // whole nodes are taken over, which is fast enough to do at once
-    const hasNodes = type === TYPE_LIST || type === TYPE_STREAM;
-    if (hasNodes && !this.isRead) return;
+    if (this.builder === null && !this.isRead) return;
     const from = new RdbReader(out.buf, 0, out.pos);
-    if (hasNodes) return this.buildWhole(from);
+    if (this.builder === null) return this.buildWhole(from);
     needRoom(this.to, 2 * out.pos);
-    if (type === TYPE_HASH) this.addFields(from);
-    else if (type === TYPE_SET) this.addMembers(from);
-    else this.addScored(from);
+    this.keep(this.builder(from, this.value));
     out.clear();
   }
 
-  private keep({ root, encoding }: { root: number; encoding: number }): void {
+  private keep({ root, encoding }: Structure): void {
     this.value.root = root;
     this.value.encoding = encoding;
   }
@@ -134,54 +126,9 @@ export class ValueCopy {
     this.keep(reader);
   }
 
-  private addFields(from: RdbReader): void {
-    const { value, to } = this;
-    const { hashes } = to.values;
-    if (value.root === 0) {
-      if (value.encoding === HASH_ENCODING.timed) this.earliest = from.millis();
-      from.length();
-      hashes.create(Number.POSITIVE_INFINITY, 0, 0, 0);
-    } else hashes.open(value.root, value.encoding, 0);
-    while (from.pos < from.end) readPairs(to, from, 1, this.rdbType, this.earliest, reserved);
-    this.keep(hashes);
-  }
-
-  private addMembers(from: RdbReader): void {
-    const { value } = this;
-    const { sets } = this.to.values;
-    if (value.root === 0) {
-      from.length();
-      sets.createIn(SET_ENCODING.table);
-      this.keep(sets);
-    }
-    while (from.pos < from.end) {
-      from.string();
-      sets.add(value.root, value.encoding, from.sBuf, from.sStart, from.sEnd);
-      this.keep(sets);
-    }
-  }
-
-  private addScored(from: RdbReader): void {
-    const { value } = this;
-    const { sortedSets } = this.to.values;
-    if (value.root === 0) {
-      from.length();
-      sortedSets.create(Number.POSITIVE_INFINITY, 0);
-      this.keep(sortedSets);
-    }
-    while (from.pos < from.end) {
-      from.string();
-      sortedSets.add(value.root, value.encoding, from.sBuf, from.sStart, from.sEnd, from.double(), ADD_FLAG.onlyNew);
-      this.keep(sortedSets);
-    }
-  }
-
   /** Frees a copy that gets no key. */
   drop(): void {
     const { type, root, encoding } = this.value;
     if (root !== 0) this.to.values.drop(type, root, encoding);
   }
 }
-
-/** `build` has made room for the whole piece. */
-function reserved(): void {}

@@ -8,21 +8,21 @@
  */
 import type { Arena } from '../../../native-free-shm/arena.ts';
 import type { HalfSipHash } from '../../../native-free-shm/half-siphash.ts';
-import { Hashes } from '../types/hash-value.ts';
-import { Lists } from '../types/list-value.ts';
-import { Sets } from '../types/set-value.ts';
+import type { Hashes } from '../types/hash-value.ts';
+import type { Lists } from '../types/list-value.ts';
+import type { Sets } from '../types/set-value.ts';
 import type { SizeLimits } from '../types/size-limits.ts';
-import { SortedSets } from '../types/sorted-set-value.ts';
-import { Streams } from '../types/stream-value.ts';
+import type { SortedSets } from '../types/sorted-set-value.ts';
+import type { Streams } from '../types/stream-value.ts';
 import type { ValueKind } from '../types/value-kind.ts';
-import { TYPE_HASH, TYPE_LIST, TYPE_SET, TYPE_SORTED_SET, TYPE_STREAM } from './entry.ts';
+import { DATA_TYPES } from './data-type-table.ts';
+import { TYPE_HASH, TYPE_LIST, TYPE_MASK, TYPE_SET, TYPE_SORTED_SET, TYPE_STREAM } from './entry.ts';
 import { NO_KEY } from './key-accounts.ts';
 
 const OFFSET_MASK = 0x3ffffff;
 /** Values with more blocks are freed in steps, smaller ones at once. */
 const MAX_BLOCKS_AT_ONCE = 64;
 const NODE_BYTES = 16;
-const TYPES = 16;
 const TYPE_BITS = 255;
 const ACCOUNT_SHIFT = 8;
 /** Root words of a shard that this file uses. */
@@ -41,7 +41,7 @@ export class Values {
   private readonly arena: Arena;
   private readonly roots: Int32Array;
   private readonly firstDropped: number;
-  private readonly kinds: (ValueKind | null)[] = Array.from({ length: TYPES }, () => null);
+  private readonly kinds: readonly (ValueKind | null)[];
 
   /** `hasher`: the hash of members; `firstDropped`: index of the first root word. */
   constructor(arena: Arena, hasher: HalfSipHash, limits: SizeLimits, roots: Int32Array, firstDropped: number) {
@@ -49,13 +49,15 @@ export class Values {
     this.arena = arena;
     this.roots = roots;
     this.firstDropped = firstDropped;
-    this.kinds[TYPE_LIST] = this.lists = new Lists(arena, limits);
-    this.kinds[TYPE_HASH] = this.hashes = new Hashes(arena, hasher, limits);
-    this.kinds[TYPE_SET] = this.sets = new Sets(arena, hasher, limits);
-    this.kinds[TYPE_SORTED_SET] = this.sortedSets = new SortedSets(arena, hasher, limits);
-    this.kinds[TYPE_STREAM] = this.streams = new Streams(arena, hasher, limits);
+    this.kinds = Array.from({ length: TYPE_MASK + 1 }, (_, id) => DATA_TYPES[id]?.open(arena, hasher, limits) ?? null);
+    this.lists = this.kind(TYPE_LIST) as Lists;
+    this.hashes = this.kind(TYPE_HASH) as Hashes;
+    this.sets = this.kind(TYPE_SET) as Sets;
+    this.sortedSets = this.kind(TYPE_SORTED_SET) as SortedSets;
+    this.streams = this.kind(TYPE_STREAM) as Streams;
   }
 
+  /** Returns what DataType.open has made for this shard. */
   kind(type: number): ValueKind {
     const kind = this.kinds[type];
     if (kind === null) throw new Error(`no structures of type ${type}`);

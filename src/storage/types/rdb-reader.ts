@@ -213,6 +213,11 @@ export class RdbReader {
     this.pos += bytes;
   }
 
+  /** Moves behind `count` strings. */
+  skipStrings(count: number): void {
+    for (; count > 0; count--) this.skipString();
+  }
+
   /** Skips a string. */
   skipString(): void {
     const length = this.lengthOrForm();

@@ -1,6 +1,7 @@
 /** CLIENT SNAPSHOT AT: reads keys in their histories (src/engine/api/key-history.ts). It keeps nothing in the shards. */
 
-import { TYPE_NAMES, TYPE_STRING } from '../../../storage/keyspace/entry.ts';
+import { typeName } from '../../../storage/keyspace/data-type-table.ts';
+import { TYPE_STRING } from '../../../storage/keyspace/entry.ts';
 import { isPayload, PAYLOAD_TAIL_BYTES, payloadType } from '../../../storage/keyspace/rdb-payload.ts';
 import { RdbValueReader, READ } from '../../../storage/keyspace/rdb-value-reader.ts';
 import type { LooseValue } from '../../../storage/keyspace/value-copy.ts';
@@ -47,7 +48,7 @@ export class HistoryMoment implements Past {
   private restore(old: OldValue, clock: number): LooseValue {
     const bytes = Buffer.from(old.value, 'latin1');
     const facts = { deadline: Math.max(old.expires, -1), clock, isRaw: false };
-    if (old.type === TYPE_NAMES[TYPE_STRING]) return { ...facts, type: TYPE_STRING, text: bytes, root: 0, encoding: 0 };
+    if (old.type === typeName(TYPE_STRING)) return { ...facts, type: TYPE_STRING, text: bytes, root: 0, encoding: 0 };
     if (!isPayload(bytes, 0, bytes.length)) throw new PastError(NO_VALUE);
     const reader = new RdbValueReader(this.pasts.copies.builder);
     reader.keepsForm = true;

@@ -136,7 +136,7 @@ test('what is freed in steps is counted, while it waits and when it has gone', (
   worker.send(client, 'UNLINK', rig.keyOf(1, 0));
   worker.send(client, 'UNLINK', rig.keyOf(1, 1));
   expect(figures()[1]).toEqual([1, 0]);
-  worker.send(client, 'FLUSHALL');
+  worker.send(client, 'FLUSHALL', 'ASYNC');
   const keys = figures().map(([pending]) => pending);
   expect(keys[0]).toBe(KEYS);
   maintenance.tick(rig.nowMs);

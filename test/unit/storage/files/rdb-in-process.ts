@@ -2,7 +2,7 @@
 import { OPEN } from '../../../../src/env/files.ts';
 import { type RdbLoaded, rdbLoadSteps } from '../../../../src/storage/files/rdb-load.ts';
 import { surveyRdb } from '../../../../src/storage/files/rdb-survey.ts';
-import { skipRdbValue } from '../../../../src/storage/keyspace/rdb-value-skip.ts';
+import { skipRdbValue } from '../../../../src/storage/keyspace/data-type-table.ts';
 import { InProcess } from '../../commands/in-process.ts';
 import { MemoryFiles } from '../journal/memory-files.ts';
 

@@ -7,9 +7,9 @@ import { checkShares, type ShareSum, UNSUMMED } from '../../../../src/storage/fi
 import { type RdbLoaded, type RdbLoadParts, rdbLoadSteps } from '../../../../src/storage/files/rdb-load.ts';
 import { RdbOutput } from '../../../../src/storage/files/rdb-output.ts';
 import { surveyRdb } from '../../../../src/storage/files/rdb-survey.ts';
+import { skipRdbValue } from '../../../../src/storage/keyspace/data-type-table.ts';
 import { NO_DEADLINE } from '../../../../src/storage/keyspace/entry.ts';
 import { RDB_OPCODE, RDB_TYPE } from '../../../../src/storage/keyspace/rdb-types.ts';
-import { skipRdbValue } from '../../../../src/storage/keyspace/rdb-value-skip.ts';
 import { shardOfSlot, slotOf } from '../../../../src/storage/keyspace/slot.ts';
 import { Crc64 } from '../../../../src/storage/types/crc64.ts';
 import { InProcess } from '../../commands/in-process.ts';

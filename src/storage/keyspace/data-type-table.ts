@@ -1,0 +1,67 @@
+/** The types of values that this thread knows. */
+
+import type { RdbReader } from '../types/rdb-reader.ts';
+import type { DataType } from './data-type.ts';
+import { HASH_TYPE } from './data-types/hash-type.ts';
+import { LIST_TYPE } from './data-types/list-type.ts';
+import { SET_TYPE } from './data-types/set-type.ts';
+import { SORTED_SET_TYPE } from './data-types/sorted-set-type.ts';
+import { STREAM_TYPE } from './data-types/stream-type.ts';
+import { TYPE_MASK, TYPE_STRING } from './entry.ts';
+import { RDB_TYPE } from './rdb-types.ts';
+import { refuseRdbType } from './rdb-unknown.ts';
+
+const byId: (DataType | undefined)[] = [];
+const byRdbType = new Map<number, DataType>();
+
+/** The types by their ids, with gaps. */
+export const DATA_TYPES: readonly (DataType | undefined)[] = byId;
+
+/** Registers types. Every thread that uses values must have added the same ones before it opens a keyspace. */
+export function addDataTypes(types: readonly DataType[]): void {
+  for (const type of types) {
+    const { id, name, rdbTypes } = type;
+    if (!(id > TYPE_STRING && id <= TYPE_MASK) || byId[id] !== undefined)
+      throw new Error(`${name} cannot have the id ${id}`);
+    const taken = rdbTypes.find((one) => one === RDB_TYPE.string || byRdbType.has(one));
+    if (taken !== undefined) throw new Error(`${name} cannot have the RDB type ${taken}`);
+    byId[id] = type;
+    for (const one of rdbTypes) byRdbType.set(one, type);
+  }
+}
+
+const CORE_TYPES = [LIST_TYPE, SET_TYPE, SORTED_SET_TYPE, HASH_TYPE, STREAM_TYPE];
+addDataTypes(CORE_TYPES);
+
+/** Returns true if a feature has added a type. */
+export function hasFeatureTypes(): boolean {
+  return byId.some((type) => !CORE_TYPES.includes(type!));
+}
+
+/** Returns the type of an entry that is no string. Throws if there is none. */
+export function dataTypeOf(id: number): DataType {
+  const type = byId[id];
+  if (type === undefined) throw new Error(`there is no type of values with the id ${id}`);
+  return type;
+}
+
+/** Returns the reply of the command TYPE for an entry's type. */
+export function typeName(id: number): string {
+  return id === TYPE_STRING ? 'string' : dataTypeOf(id).name;
+}
+
+/** Returns the type that reads this form, which is not that of strings. Throws UnknownRdbError with advice if there is none. */
+export function dataTypeReading(rdbType: number, from: RdbReader): DataType {
+  return byRdbType.get(rdbType) ?? refuseRdbType(rdbType, from);
+}
+
+/** Returns true if values of this form can be read. */
+export function isKnownRdbType(rdbType: number): boolean {
+  return rdbType === RDB_TYPE.string || byRdbType.has(rdbType);
+}
+
+/** Moves `from` behind a value of any form. */
+export function skipRdbValue(rdbType: number, from: RdbReader): void {
+  if (rdbType === RDB_TYPE.string) from.skipString();
+  else dataTypeReading(rdbType, from).skip(rdbType, from);
+}

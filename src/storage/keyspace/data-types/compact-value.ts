@@ -1,0 +1,13 @@
+/** The small encoding that hashes and sorted sets share: one compact list, which is a listpack. */
+import type { BlockView } from '../../../../native-free-shm/block-view.ts';
+import type { RdbWriter } from '../../types/rdb-writer.ts';
+
+/** The number of that encoding in both types. */
+export const COMPACT = 0;
+
+/** Writes the compact list `handle` unchanged. */
+export function writeCompactList(blocks: BlockView, out: RdbWriter, handle: number): void {
+  blocks.open(handle);
+  const start = blocks.byte;
+  out.string(blocks.buf, start, start + blocks.view.getUint32(start, true));
+}

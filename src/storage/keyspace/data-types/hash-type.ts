@@ -1,0 +1,102 @@
+/** Hashes as a DataType. */
+import type { BlockView } from '../../../../native-free-shm/block-view.ts';
+import { HASH_ENCODING, Hashes } from '../../types/hash-value.ts';
+import type { RdbReader } from '../../types/rdb-reader.ts';
+import type { RdbWriter } from '../../types/rdb-writer.ts';
+import type { CopyBuilder, DataType, StructureWriter } from '../data-type.ts';
+import { NO_DEADLINE, TYPE_HASH } from '../entry.ts';
+import type { Keyspace } from '../keyspace.ts';
+import { readHashFields, readPairs, readRdbHash } from '../rdb-hash-reader.ts';
+import { RdbHashWriter } from '../rdb-hash-writer.ts';
+import { RDB_TYPE } from '../rdb-types.ts';
+import { DIGEST_BYTES, mixInto, xorInto } from '../value-digest.ts';
+import { COMPACT, writeCompactList } from './compact-value.ts';
+
+const FIELD_DEADLINE_MARK = Buffer.from('!!hexpire!!', 'latin1');
+/** The forms that are one string. */
+const PACKED: readonly number[] = [
+  RDB_TYPE.hashZipmap,
+  RDB_TYPE.hashZiplist,
+  RDB_TYPE.hashListpack,
+  RDB_TYPE.hashListpackWithPlainDeadlines,
+];
+/** The forms that large hashes have. */
+const LARGE_FORMS: readonly number[] = [RDB_TYPE.hash, RDB_TYPE.hashWithDeadlines, RDB_TYPE.hashOfValkey];
+
+export const HASH_TYPE: DataType = {
+  id: TYPE_HASH,
+  name: 'hash',
+  rdbTypes: [...PACKED, ...LARGE_FORMS, RDB_TYPE.hashListpackWithDeadlines, RDB_TYPE.hashWithPlainDeadlines],
+  open: (arena, hasher, limits) => new Hashes(arena, hasher, limits),
+  writer: hashWriter,
+  read(rdbType, from, sink) {
+    readRdbHash(sink.ks, rdbType, from, sink.keepsForm, sink.reserve);
+    sink.keep(sink.ks.values.hashes);
+  },
+  readInSteps: (rdbType, from, sink) =>
+    LARGE_FORMS.includes(rdbType)
+      ? readHashFields(sink.ks, rdbType, from, sink.reserve, () => sink.keep(sink.ks.values.hashes))
+      : null,
+  skip: skipHash,
+  copy: (encoding) => (encoding === COMPACT ? 'block' : fieldCopier),
+  digest: addHash,
+};
+
+function hashWriter(blocks: BlockView, out: RdbWriter): StructureWriter {
+  const compact = blocks.another();
+  const fields = new RdbHashWriter(blocks.another(), out);
+  return {
+    rdbType(_root, encoding, { forStock }) {
+      if (encoding === COMPACT) return RDB_TYPE.hashListpack;
+      return encoding === HASH_ENCODING.timed && !forStock ? RDB_TYPE.hashWithDeadlines : RDB_TYPE.hash;
+    },
+    begin(root, encoding, { forStock }) {
+      if (encoding === COMPACT) writeCompactList(compact, out, root);
+      else fields.begin(root, encoding === HASH_ENCODING.timed, forStock);
+      return encoding !== COMPACT;
+    },
+    step: (budget) => fields.step(budget),
+  };
+}
+
+function skipHash(rdbType: number, from: RdbReader): void {
+  if (rdbType === RDB_TYPE.hashWithDeadlines || rdbType === RDB_TYPE.hashListpackWithDeadlines) from.millis();
+  if (rdbType === RDB_TYPE.hashListpackWithDeadlines || PACKED.includes(rdbType)) return from.skipString();
+  const beginsWithExpiry = rdbType === RDB_TYPE.hashWithDeadlines || rdbType === RDB_TYPE.hashWithPlainDeadlines;
+  for (let left = from.length(); left > 0; left--) {
+    if (beginsWithExpiry) from.length();
+    from.skipStrings(2);
+    if (rdbType === RDB_TYPE.hashOfValkey) from.millis();
+  }
+}
+
+function fieldCopier(to: Keyspace, rdbType: number, encoding: number): CopyBuilder {
+  const { hashes } = to.values;
+  // See readPairs.
+  let earliest = 1;
+  return (from, copy) => {
+    if (copy.root === 0) {
+      if (encoding === HASH_ENCODING.timed) earliest = from.millis();
+      from.length();
+      hashes.create(Number.POSITIVE_INFINITY, 0, 0, 0);
+    } else hashes.open(copy.root, copy.encoding, 0);
+    // There is room for the whole piece already.
+    while (from.pos < from.end) readPairs(to, from, 1, rdbType, earliest, () => {});
+    return hashes;
+  };
+}
+
+/** Includes expired fields that are not removed yet, as with keys. */
+function addHash(digest: Buffer, ks: Keyspace, h: number): void {
+  const { hashes } = ks.values;
+  hashes.open(ks.structure(h), ks.encodingOf(h), 0);
+  for (hashes.rewind(); hashes.next(); ) {
+    const element = Buffer.alloc(DIGEST_BYTES);
+    hashes.loadField(hashes.at);
+    mixInto(element, hashes.fBuf.subarray(hashes.fStart, hashes.fEnd));
+    hashes.loadValue(hashes.at);
+    mixInto(element, hashes.vBuf.subarray(hashes.vStart, hashes.vEnd));
+    if (hashes.deadlineAt(hashes.at) !== NO_DEADLINE) xorInto(element, FIELD_DEADLINE_MARK);
+    xorInto(digest, element);
+  }
+}

@@ -1,0 +1,54 @@
+/** Sets as a DataType. */
+
+import { SET_ENCODING, SetCursor, Sets } from '../../types/set-value.ts';
+import type { CopyBuilder, DataType } from '../data-type.ts';
+import { TYPE_SET } from '../entry.ts';
+import type { Keyspace } from '../keyspace.ts';
+import { readRdbSet, readSetMembers } from '../rdb-list-set-reader.ts';
+import { RdbListSetWriter } from '../rdb-list-set-writer.ts';
+import { RDB_TYPE } from '../rdb-types.ts';
+import { xorInto } from '../value-digest.ts';
+
+export const SET_TYPE: DataType = {
+  id: TYPE_SET,
+  name: 'set',
+  rdbTypes: [RDB_TYPE.set, RDB_TYPE.setIntset, RDB_TYPE.setListpack],
+  open: (arena, hasher, limits) => new Sets(arena, hasher, limits),
+  writer(blocks, out) {
+    const writer = new RdbListSetWriter(blocks.another(), out);
+    return {
+      rdbType: (_root, encoding) => writer.setType(encoding),
+      begin: (root, encoding) => writer.beginSet(root, encoding),
+      step: (budget) => writer.setStep(budget),
+    };
+  },
+  read: (rdbType, from, sink) =>
+    readRdbSet(sink.ks, rdbType, from, sink.keepsForm, sink.reserve, () => sink.keep(sink.ks.values.sets)),
+  readInSteps: (rdbType, from, sink) =>
+    rdbType === RDB_TYPE.set ? readSetMembers(sink.ks, from, sink.reserve, () => sink.keep(sink.ks.values.sets)) : null,
+  skip: (rdbType, from) => from.skipStrings(rdbType === RDB_TYPE.set ? from.length() : 1),
+  copy: (encoding) => (encoding === SET_ENCODING.table ? memberCopier : 'block'),
+  digest: addSet,
+};
+
+function memberCopier({ values: { sets } }: Keyspace): CopyBuilder {
+  return (from, copy) => {
+    if (copy.root === 0) {
+      from.length();
+      sets.createIn(SET_ENCODING.table);
+      copy = sets;
+    }
+    for (; from.pos < from.end; copy = sets) {
+      from.string();
+      sets.add(copy.root, copy.encoding, from.sBuf, from.sStart, from.sEnd);
+    }
+    return copy;
+  };
+}
+
+const members = new SetCursor();
+
+function addSet(digest: Buffer, ks: Keyspace, h: number): void {
+  for (let more = members.open(ks.values.sets, ks.structure(h), ks.encodingOf(h)); more; more = members.next())
+    xorInto(digest, members.mBuf.subarray(members.mStart, members.mEnd));
+}
