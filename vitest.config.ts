@@ -7,20 +7,29 @@ import { LongestFirst } from './test/support/longest-first.ts';
  */
 const PARTS = 'test/{tidy,unit}/**/!(*stock*).test.ts';
 
-/** Tests with servers that `npm test` runs before a commit: some of each kind, all of them short. */
-const QUICK = [
-  'test/e2e/applications/queue-patterns.test.ts',
-  'test/e2e/checkers/{linearizability,list-append}.test.ts',
-  'test/e2e/clients/{blocking,ioredis,pubsub,scripts,transaction-limits}.test.ts',
-  'test/compat/{command-metadata,old-files,script-numbers,script-replies,states-go-round}.test.ts',
-  'test/e2e/crash/damaged-files.test.ts',
-  'test/e2e/differential/generated-commands.test.ts',
-  'test/e2e/http/rest-commands.test.ts',
-  'test/e2e/server/process-start.test.ts',
+/** Tests of parts that take too long for `npm test`. */
+const LARGE_PARTS = [
+  'test/unit/commands/{large-data,string-pairs}.test.ts',
+  'test/unit/embedded/closed-servers.test.ts',
+  'test/unit/engine/dispatch/{evictor,huge-values}.test.ts',
+  'test/unit/native-free-shm/arena-reserve.test.ts',
 ];
 
-/** Tests that measure time of processors: nothing else runs beside them. */
-const ALONE = 'test/e2e/alone/**/*.test.ts';
+/** Tests with servers that `npm test` runs before a commit: some of each kind, all of them short. */
+const QUICK = [
+  'test/compat/{command-metadata,old-files,script-numbers,script-replies,states-go-round}.test.ts',
+  'test/e2e/applications/queue-patterns.test.ts',
+  'test/e2e/checkers/{linearizability,list-append}.test.ts',
+  'test/e2e/clients/{blocking,pubsub,transaction-limits}.test.ts',
+  'test/e2e/differential/generated-commands.test.ts',
+  'test/e2e/http/rest-commands.test.ts',
+];
+
+/** Fault runs need a rate of operations, so CI runs them beside Redis's suites, which mostly wait. */
+const FAULT_RUNS = 'test/e2e/raft/raft-fault-runs.test.ts';
+
+/** These test the checkers and not the server: each plants a fault that must be found. test/tidy keeps their texts up to date. */
+const PLANTS = 'test/e2e/faults/planted-{blocking,move,record,retirement,rights,script,transaction}-faults.test.ts';
 
 /** Crash tests are in both projects. */
 const TALLY = 'test/e2e/crash/tally-total.ts';
@@ -34,6 +43,8 @@ const common = {
   setupFiles: ['test/support/property-seed.ts'],
   // planted faults are compiled by what Node.js itself strips types with, which it calls experimental
   execArgv: ['--disable-warning=ExperimentalWarning'],
+  // A failure in CI is often known only by its message.
+  chaiConfig: { truncateThreshold: 1500 },
   pool: 'forks' as const,
   // some tests only wait: with two at a time on two cores a fifth of the time nobody has anything to do, with three a tenth and more
   maxWorkers: 4,
@@ -42,34 +53,27 @@ const common = {
   hookTimeout: 120_000,
 };
 
+const withServers = { ...common, globalSetup: [TALLY, 'test/support/server-bundle.ts'] };
+// The files of these projects share the modules of their processes.
+const inProcess = { ...common, isolate: false, globalSetup: [TALLY] };
+
 export default defineConfig({
   test: {
     sequence: { sequencer: LongestFirst },
     projects: [
       {
         test: {
-          ...common,
+          ...withServers,
           name: 'servers',
           include: ['test/**/*.test.ts'],
-          exclude: [PARTS, ALONE, ...QUICK],
-          globalSetup: [TALLY, 'test/support/server-bundle.ts'],
+          exclude: [PARTS, FAULT_RUNS, PLANTS, ...QUICK],
         },
       },
-      {
-        test: { ...common, name: 'quick', include: QUICK, globalSetup: [TALLY, 'test/support/server-bundle.ts'] },
-      },
-      {
-        test: {
-          ...common,
-          name: 'alone',
-          include: [ALONE],
-          maxWorkers: 1,
-          sequence: { groupOrder: 1 },
-          globalSetup: ['test/support/server-bundle.ts'],
-        },
-      },
-      // they share the modules of their processes
-      { test: { ...common, name: 'parts', include: [PARTS], isolate: false, globalSetup: [TALLY] } },
+      { test: { ...withServers, name: 'quick', include: QUICK } },
+      { test: { ...withServers, name: 'fault-runs', include: [FAULT_RUNS] } },
+      { test: { ...withServers, name: 'plants', include: [PLANTS] } },
+      { test: { ...inProcess, name: 'large-parts', include: LARGE_PARTS } },
+      { test: { ...inProcess, name: 'parts', include: [PARTS], exclude: LARGE_PARTS } },
     ],
   },
 });

@@ -1,7 +1,7 @@
 /**
  * What cluster mode costs a command, and how long a failover takes beside stock Redis.
  *
- *   npm run bench:cluster -- [--pairs 20] [--requests 1000000] [--failovers 9]        0 leaves a part out
+ *   npm run bench -- cluster [--pairs 20] [--requests 1000000] [--failovers 9]        0 leaves a part out
  */
 import { parseArgs } from 'node:util';
 import type { ClusterNode } from '../../test/e2e/cluster/cluster-node.ts';

@@ -2,7 +2,7 @@
  * Shows a failover: a master with two replicas, three of Redis's Sentinels that watch them, and a client that writes without a pause. Then the
  * master is killed.
  *
- *   npm run demo:failover        (needs redis-server)
+ *   npm run bench -- failover-demo        (needs redis-server)
  */
 import { Redis } from 'ioredis';
 import { MASTER, Sentinels } from '../../test/e2e/server/sentinels.ts';

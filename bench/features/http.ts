@@ -2,7 +2,7 @@
  * The HTTP port under autocannon, beside a bare HTTP server of Node.js that answers the same bytes, and webdis in front of a stock Redis.
  * Writes bench/results/http.md.
  *
- *   npm run bench:http -- [--rounds 7] [--seconds 3] [--clients 32]
+ *   npm run bench -- http [--rounds 7] [--seconds 3] [--clients 32]
  */
 import { type ChildProcess, execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';

@@ -1,7 +1,7 @@
 /**
  * Replication beside stock Redis. The servers take turns, and all figures are medians of the rounds. The parts are in replication-parts.ts.
  *
- *   npm run bench:replication -- [--parts master,apply,sync,resync,sentinel] [--rounds 5] [--requests 2000000] [--keys 5000000] [--workers 2]
+ *   npm run bench -- replication [--parts master,apply,sync,resync,sentinel] [--rounds 5] [--requests 2000000] [--keys 5000000] [--workers 2]
  *     [--diskless yes|no]
  *
  * A run without options writes results/replication.md; others only print.

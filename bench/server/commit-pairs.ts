@@ -1,7 +1,7 @@
 /**
  * Compares this tree with an earlier commit, in alternating pairs (paired-runs.ts).
  *
- *   npm run bench:pairs -- <commit> [--pairs 20] [--requests 1000000] [--workers 2]
+ *   npm run bench -- pairs <commit> [--pairs 20] [--requests 1000000] [--workers 2]
  */
 import { execFileSync } from 'node:child_process';
 import { mkdtempSync, rmSync, symlinkSync } from 'node:fs';

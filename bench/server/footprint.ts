@@ -2,7 +2,7 @@
  * What the package costs before it does any work: start, memory and idle CPU of the program and of embedded servers. Takes about a minute,
  * and writes bench/results/footprint.md.
  *
- *   npm run bench:footprint
+ *   npm run bench -- footprint
  */
 import { execFileSync } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';

@@ -1,7 +1,7 @@
 /**
  * The loads in which threads help least, each beside stock Redis and with its goal. A run without options writes results/goals.md.
  *
- *   npm run bench:goals -- [--only regex] [--rounds 5] [--workers 2 | 1,2] [--scale 1] [--set name=value ...]
+ *   npm run bench -- goals [--only regex] [--rounds 5] [--workers 2 | 1,2] [--scale 1] [--set name=value ...]
  *
  * `--scale` multiplies the length of a run. `--set` gives Skein a setting.
  */

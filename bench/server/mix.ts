@@ -2,7 +2,7 @@
  * The usual workload of memtier_benchmark beside stock Redis: by the load generator of `skein tune`, and by memtier_benchmark itself
  * where it is installed. A run without options writes results/mix.md and results/mix.svg.
  *
- *   npm run bench:mix -- [--workers 1,2] [--pipeline 1,16] [--rounds 5] [--seconds 2] [--load-threads N] [--set name=value ...] [--chart file.svg]
+ *   npm run bench -- mix [--workers 1,2] [--pipeline 1,16] [--rounds 5] [--seconds 2] [--load-threads N] [--set name=value ...] [--chart file.svg]
  */
 import { writeFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';

@@ -1,7 +1,7 @@
 /**
  * Measures the tables of docs/guide/tuning.md as `skein tune` does, and writes them into that file.
  *
- *   npm run bench:tuning -- [--seconds 210] [--only regex]
+ *   npm run bench -- tuning [--seconds 210] [--only regex]
  */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { availableParallelism, tmpdir } from 'node:os';

@@ -2,7 +2,7 @@
  * CPU per command as the workers grow, for both routings. The goal is a flat line, also with more workers than cores. A run without
  * options writes results/workers.md.
  *
- *   npm run bench:workers -- [--workers 1,2,3,4,6,8] [--routing slot,even] [--pipeline 1,16] [--rounds 5] [--ms 800] [--set name=value ...]
+ *   npm run bench -- workers [--workers 1,2,3,4,6,8] [--routing slot,even] [--pipeline 1,16] [--rounds 5] [--ms 800] [--set name=value ...]
  */
 import { parseArgs } from 'node:util';
 import { LoadGenerator } from '../../src/tools/tune/load-generator.ts';

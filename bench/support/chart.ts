@@ -1,5 +1,5 @@
 /**
- * Draws a chart of GET and SET beside Redis from the last results of `npm run bench`.
+ * Draws a chart of GET and SET beside Redis from the last results of `npm run bench -- compare`.
  *
  *   node bench/support/chart.ts        reads bench/results/compare.md, writes bench/results/speed.svg
  */

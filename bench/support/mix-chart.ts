@@ -1,4 +1,4 @@
-/** Draws the results of `npm run bench:mix` with ECharts: a panel for each load, a bar for each server. */
+/** Draws the results of `npm run bench -- mix` with ECharts: a panel for each load, a bar for each server. */
 import { init } from 'echarts';
 
 export interface Panel {

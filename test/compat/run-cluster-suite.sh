@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
 # Redis's own tests of the cluster (`runtest-cluster` of 7.0), with 20 Skeins as the nodes.
 #
-#   npm run suite:cluster                     all units
-#   npm run suite:cluster -- --mixed          every second node is stock Redis; the first one, which most units kill, is a Skein
-#   npm run suite:cluster -- --mixed=stock    the same, and the first one is stock
-#   npm run suite:cluster -- --short          the units that CI runs, with 10 nodes; also after --mixed
-#   npm run suite:cluster -- 02-failover      some units
+#   npm run test:long -- suite-cluster                     all units
+#   npm run test:long -- suite-cluster --mixed          every second node is stock Redis; the first one, which most units kill, is a Skein
+#   npm run test:long -- suite-cluster --mixed=stock    the same, and the first one is stock
+#   npm run test:long -- suite-cluster --short          the units that CI runs, with 10 nodes; also after --mixed
+#   npm run test:long -- suite-cluster 02-failover      some units
 #
 # The last line is "N passed, N failed, N skipped". A test in a loop counts each time. SKIPS.md has what is left out.
 # REDIS_SUITE, SERVER_UNDER_TEST and SUITE_BASEPORT are as in run-redis-suite.sh. SUITE_LOG=folder keeps the logs of all servers.

@@ -1,10 +1,11 @@
 #!/usr/bin/env bash
-# Redis's own Tcl suite against this server: `npm run suite`, or `npm run suite -- unit/type/string` for some units.
+# Redis's own Tcl suite against this server: `npm run test:long -- suite`, or `npm run test:long -- suite unit/type/string` for some units.
 #
 # It is driven by `redis-suite`, a script that fetches the suite of Redis 7.0 and starts any server in redis-server's place.
 # REDIS_SUITE names the script where it does not lie in ../shared/conformance. SUITE_BASEPORT: first of 90 ports it uses.
 # SERVER_UNDER_TEST=redis-server runs the same tests against stock Redis.
 # SUITE_ONLY=regex: only the tests with such a name. SUITE_LOG=folder keeps the full output of the suite.
+# SUITE_CLIENTS=3: that many units at a time.
 # SUITE_TLS=1: over TLS, as the unit `tls` always is. That needs openssl and Tcl's package tls (Debian: tcl-tls).
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
@@ -98,17 +99,18 @@ over_tls() {
 }
 
 units=("$@")
+# The long units come first, so that none is left over at the end when several run at a time.
 [[ ${#units[@]} -gt 0 ]] || units=(
-  unit/type/string unit/type/incr unit/type/hash unit/type/set unit/type/list unit/type/list-2 unit/type/list-3 unit/type/zset
-  unit/type/stream unit/type/stream-cgroups
-  unit/bitops unit/bitfield unit/hyperloglog unit/geo unit/sort unit/dump
-  unit/keyspace unit/scan unit/expire unit/protocol unit/quit unit/multi unit/info unit/other unit/memefficiency
-  unit/pubsub unit/pubsubshard unit/tracking unit/slowlog unit/latency-monitor unit/scripting unit/functions unit/wait unit/pause unit/introspection unit/introspection-2
-  unit/limits unit/auth unit/acl unit/acl-v2 unit/violations unit/obuf-limits unit/querybuf unit/maxmemory unit/client-eviction unit/tls
-  unit/shutdown integration/rdb integration/convert-zipmap-hash-on-load integration/convert-ziplist-hash-on-load
-  integration/convert-ziplist-zset-on-load integration/corrupt-dump integration/corrupt-dump-fuzzer unit/aofrw
-  integration/logging integration/aof integration/aof-multi-part
+  unit/maxmemory unit/hyperloglog unit/type/list-3 integration/corrupt-dump integration/corrupt-dump-fuzzer unit/dump unit/aofrw
   unit/cluster unit/cluster-scripting unit/cluster/misc unit/cluster/links unit/cluster/announced-endpoints
+  unit/introspection unit/scripting unit/type/zset unit/type/stream unit/geo unit/type/list integration/rdb unit/client-eviction
+  unit/expire unit/obuf-limits unit/type/list-2 unit/other unit/type/string
+  unit/type/incr unit/type/hash unit/type/set unit/type/stream-cgroups unit/bitops unit/bitfield unit/sort
+  unit/keyspace unit/scan unit/protocol unit/quit unit/multi unit/info unit/memefficiency
+  unit/pubsub unit/pubsubshard unit/tracking unit/slowlog unit/latency-monitor unit/functions unit/wait unit/pause unit/introspection-2
+  unit/limits unit/auth unit/acl unit/acl-v2 unit/violations unit/querybuf unit/tls
+  unit/shutdown integration/convert-zipmap-hash-on-load integration/convert-ziplist-hash-on-load
+  integration/convert-ziplist-zset-on-load integration/logging integration/aof integration/aof-multi-part
 )
 # The units of replication mostly wait or make load, so they are a run of their own, of which CI has the short ones.
 short=(integration/{failover,shutdown,replication-2,replication-buffer,psync2-pingoff,psync2-master-restart})
@@ -118,8 +120,6 @@ long=(integration/{replication,replication-3,replication-4,replication-psync,psy
 # a cluster node also uses its port + 10000, which must be below the ports that the system hands out
 export SUITE_BASEPORT=${SUITE_BASEPORT:-17100}
 # started hundreds of times: from a bundle of the sources
-# The suite stops itself after 1500 s by default, which a busy machine can reach.
-export SUITE_SECONDS=${SUITE_SECONDS:-2300}
 export SKEIN_MAIN=$PWD/src/main.ts
 [[ -n ${SERVER_UNDER_TEST:-} ]] || SKEIN_MAIN=$(node test/support/server-bundle.ts)
 # with the default, one worker would serve all clients of a test; SUITE_ROUTING=slot runs that
@@ -134,24 +134,9 @@ run() { # run SERVER UNIT...
   XDG_CACHE_HOME=$work "$suite" ${SUITE_LOG:+-o "$SUITE_LOG"} -s "$skips" "$@" | tee "$work/log" | sed '$d' || true
   if last_counts "$work/log"; then
     for i in 0 1 2; do counts[i]=$((counts[i] + BASH_REMATCH[i + 1])); done
-    if [[ ${BASH_REMATCH[2]} -gt 0 && ${BASH_REMATCH[2]} -le $MOST_RACES ]]; then again "${BASH_REMATCH[2]}" "$1"; fi
   else
     counts[1]=$((counts[1] + 1))
   fi
-}
-
-# Many of Redis's tests let connections race, which in Redis a single thread decides. Where no more than two have failed, their units run once
-# more, all of each: what fails again has failed, what passes is named.
-MOST_RACES=2
-again() { # again FAILED SERVER
-  local failed=$1 server=$2 units
-  mapfile -t units < <(sed -n 's/^\[err\]: .* in tests\/\(.*\)\.tcl$/\1/p' "$work/log" | sort -u)
-  [[ ${#units[@]} -gt 0 && -z ${SUITE_ONLY:-}${SUITE_LOG:-} ]] || return 0
-  XDG_CACHE_HOME=$work "$suite" -s "$skips" "$server" "${units[@]}" >"$work/again" || true
-  sed '$d' "$work/again"
-  last_counts "$work/again" && [[ ${BASH_REMATCH[2]} == 0 ]] || return 0
-  echo "$failed failed, and passed when ${units[*]} ran again"
-  counts[0]=$((counts[0] + failed)) counts[1]=$((counts[1] - failed))
 }
 
 # Units that put append-only files of Redis into a folder again and again have a server that takes them over each time. The unit `tls` is

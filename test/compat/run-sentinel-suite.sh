@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
 # Redis's own tests of Sentinel (`runtest-sentinel` of 7.0): five stock sentinels watch five Skeins.
 #
-#   npm run suite:sentinel                 all units
-#   npm run suite:sentinel -- --short      the units that CI runs
-#   npm run suite:sentinel -- 05-manual    some units
+#   npm run test:long -- suite-sentinel                 all units
+#   npm run test:long -- suite-sentinel --short      the units that CI runs
+#   npm run test:long -- suite-sentinel 05-manual    some units
 #
 # The last line is "N passed, N failed, N skipped". The steps that prepare each unit, "(init) …", count only if they fail.
 # REDIS_SUITE, SERVER_UNDER_TEST and SUITE_BASEPORT are as in run-redis-suite.sh. SUITE_LOG=folder keeps the logs of all servers.

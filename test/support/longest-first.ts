@@ -8,7 +8,7 @@ export class LongestFirst extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
     // by the time that they took here before, or by their length
     const sorted = await super.sort(files);
-    const isLast = ({ project }: TestSpecification) => project.name === 'parts';
+    const isLast = ({ project }: TestSpecification) => project.name.endsWith('parts');
     return [...sorted.filter((file) => !isLast(file)), ...sorted.filter(isLast)];
   }
 }

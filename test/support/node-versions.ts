@@ -1,7 +1,7 @@
 /**
  * Runs tests with servers on the versions of Node.js that package.json promises: the oldest one, and the newest of each line with long-term
  * support. The server is the built package, for the oldest ones cannot run TypeScript. The tests themselves run on the version that runs
- * this script; it is left out, for `npm test` uses it. A test may be tried three times: what depends on time is proven there.
+ * this script; it is left out, for `npm test` uses it.
  *
  * `node test/support/node-versions.ts [FILE…]`
  */
@@ -57,7 +57,7 @@ for (const version of testedVersions(promisedVersions())) {
   if (version === process.versions.node) continue;
   console.log(`== Node.js ${version}`);
   const vitest = join(PROJECT, 'node_modules/vitest/vitest.mjs');
-  const { status } = spawnSync(process.execPath, [vitest, 'run', '--retry=2', ...files], {
+  const { status } = spawnSync(process.execPath, [vitest, 'run', ...files], {
     cwd: PROJECT,
     stdio: 'inherit',
     env: { ...process.env, SERVER_UNDER_TEST: `${install(version)} ${server}` },

@@ -1,7 +1,7 @@
 /**
  * A Raft group of Skein beside one of etcd (Debian: etcd-server). Takes about six minutes.
  *
- *   npm run bench:raft -- [--only 'writes|INDEX|hot key|killed leader'] [--rounds 5] [--seconds 1.5] [--set name=value] [--without-etcd]
+ *   npm run bench -- raft [--only 'writes|INDEX|hot key|killed leader'] [--rounds 5] [--seconds 1.5] [--set name=value] [--without-etcd]
  *
  * A run without options writes bench/results/raft.md, and the tables in docs/guide/consistency.md.
  */

@@ -25,7 +25,8 @@ const allEvents: KeyEvent[] = [];
 /** All events, by index. */
 export const KEY_EVENTS: readonly KeyEvent[] = allEvents;
 
-function events<Name extends string>(classBit: number, names: readonly Name[]): { [name in Name]: KeyEvent } {
+/** Registers events of one class, and returns them by name. All threads must do so in the same order. */
+export function keyEvents<Name extends string>(classBit: number, names: readonly Name[]): { [name in Name]: KeyEvent } {
   const table: { [name: string]: KeyEvent } = {};
   for (const name of names) {
     const event: KeyEvent = { name, classBit, index: allEvents.length };
@@ -37,11 +38,11 @@ function events<Name extends string>(classBit: number, names: readonly Name[]): 
 
 const { generic, string, list, set, hash, sortedSet, stream } = EVENT_CLASS;
 
-export const GENERIC_EVENT = events(generic, [
+export const GENERIC_EVENT = keyEvents(generic, [
   ...(['del', 'expire', 'persist', 'rename_from', 'rename_to', 'move_from', 'move_to', 'copy_to', 'restore'] as const),
   'sortstore',
 ]);
-export const STRING_EVENT = events(string, [
+export const STRING_EVENT = keyEvents(string, [
   'set',
   'append',
   'setrange',
@@ -50,25 +51,34 @@ export const STRING_EVENT = events(string, [
   'setbit',
   'pfadd',
 ] as const);
-export const LIST_EVENT = events(list, ['lpush', 'rpush', 'lpop', 'rpop', 'linsert', 'lset', 'lrem', 'ltrim'] as const);
-export const SET_EVENT = events(set, [
+export const LIST_EVENT = keyEvents(list, [
+  'lpush',
+  'rpush',
+  'lpop',
+  'rpop',
+  'linsert',
+  'lset',
+  'lrem',
+  'ltrim',
+] as const);
+export const SET_EVENT = keyEvents(set, [
   ...(['sadd', 'srem', 'spop', 'sinterstore', 'sunionstore', 'sdiffstore'] as const),
 ]);
-export const HASH_EVENT = events(hash, [
+export const HASH_EVENT = keyEvents(hash, [
   ...(['hset', 'hincrby', 'hincrbyfloat', 'hdel', 'hexpire', 'hexpired', 'hpersist'] as const),
 ]);
-export const SORTED_SET_EVENT = events(sortedSet, [
+export const SORTED_SET_EVENT = keyEvents(sortedSet, [
   ...(['zadd', 'zincr', 'zrem', 'zremrangebyscore', 'zremrangebyrank', 'zremrangebylex', 'zdiffstore'] as const),
   ...(['zinterstore', 'zunionstore', 'zrangestore', 'zpopmin', 'zpopmax', 'geosearchstore', 'georadiusstore'] as const),
 ]);
-export const STREAM_EVENT = events(stream, [
+export const STREAM_EVENT = keyEvents(stream, [
   ...(['xadd', 'xdel', 'xtrim', 'xsetid', 'xgroup-create', 'xgroup-createconsumer', 'xgroup-delconsumer'] as const),
   ...(['xgroup-destroy', 'xgroup-setid'] as const),
 ]);
 /** Events that no command names: expiry, eviction, the creation of any key, a read of an absent key. */
 export const LIFE_EVENT = {
-  ...events(EVENT_CLASS.expired, ['expired']),
-  ...events(EVENT_CLASS.evicted, ['evicted']),
-  ...events(EVENT_CLASS.newKey, ['new']),
-  ...events(EVENT_CLASS.miss, ['keymiss']),
+  ...keyEvents(EVENT_CLASS.expired, ['expired']),
+  ...keyEvents(EVENT_CLASS.evicted, ['evicted']),
+  ...keyEvents(EVENT_CLASS.newKey, ['new']),
+  ...keyEvents(EVENT_CLASS.miss, ['keymiss']),
 };

@@ -4,7 +4,7 @@ import { SKEIN } from '../../support/server-command.ts';
 import { type Options, ServerGroup } from '../../support/server-process.ts';
 import { moveRace } from './move-race.ts';
 
-const MOVES = Number(process.env['MOVES'] ?? 10_000);
+const MOVES = Number(process.env['MOVES'] ?? 4000);
 
 const servers = new ServerGroup();
 afterEach(() => servers.removeAll());

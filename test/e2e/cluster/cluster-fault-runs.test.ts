@@ -1,7 +1,7 @@
 /**
  * Kills and partitions of a cluster under load (cluster-faults.ts). They need root, iproute2 and nftables.
  *
- *   npm run cluster:faults        10 runs (CLUSTER_FAULT_RUNS) with all faults in random order; odd seeds mix Skein and Redis
+ *   npm run test:long -- cluster-faults        10 runs (CLUSTER_FAULT_RUNS) with all faults in random order; odd seeds mix Skein and Redis
  */
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
@@ -36,7 +36,7 @@ describe.runIf(canMakeBridges())('a cluster keeps its promises', { timeout: 900_
     });
 
   for (let seed = SEED; seed < SEED + RUNS; seed++)
-    test(`CLUSTER_FAULT_SEED=${seed} CLUSTER_FAULT_RUNS=1 npm run cluster:faults`, async () => {
+    test(`CLUSTER_FAULT_SEED=${seed} CLUSTER_FAULT_RUNS=1 npm run test:long -- cluster-faults`, async () => {
       process.stdout.write(await runPlan({ seed, isMixed: seed % 2 === 1, faults: shuffledFaults(seed) }));
     });
 });

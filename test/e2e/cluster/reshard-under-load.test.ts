@@ -1,7 +1,7 @@
 /**
  * Slots move while clients race on their keys.
  *
- *   npm run cluster:reshard        1,000 slots in each test
+ *   npm run test:long -- cluster-reshard        1,000 slots in each test
  */
 import { afterAll, beforeAll, expect, onTestFailed, onTestFinished, test } from 'vitest';
 import { describeWith } from '../../support/describe-with.ts';

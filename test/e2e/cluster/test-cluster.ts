@@ -1,6 +1,6 @@
 /** A Redis Cluster of real processes, Skein and stock in any mix. Its ServerGroup ends them. */
 import type { ServerCommand } from '../../support/server-command.ts';
-import type { Options, ServerGroup } from '../../support/server-process.ts';
+import type { Options, ServerGroup, StartOptions } from '../../support/server-process.ts';
 import { waitUntil } from '../../support/wait-until.ts';
 import { ClusterNode, type NodeLine } from './cluster-node.ts';
 
@@ -12,6 +12,8 @@ const POLL_MS = 50;
 export interface NodeOptions {
   readonly options?: Options;
   readonly skeinOptions?: Options;
+  /** What `planted` returns, for all nodes. */
+  readonly build?: Pick<StartOptions, 'nodeOptions' | 'env'>;
 }
 
 export interface ClusterPlan extends NodeOptions {
@@ -74,7 +76,9 @@ export class TestCluster {
   async startNodes(commands: readonly ServerCommand[], own: NodeOptions = {}): Promise<ClusterNode[]> {
     const options = { ...OPTIONS, ...this.common.options, ...own.options };
     const skeinOptions = { ...SKEIN_OPTIONS, ...this.common.skeinOptions, ...own.skeinOptions };
-    const starts = commands.map((command) => ClusterNode.start(this.servers, { command, options, skeinOptions }));
+    const starts = commands.map((command) =>
+      ClusterNode.start(this.servers, { ...this.common.build, command, options, skeinOptions }),
+    );
     const nodes = await Promise.all(starts);
     this.nodes.push(...nodes);
     return nodes;

@@ -2,7 +2,7 @@
  * The fuzzer (test/e2e/fuzz) must find wrong records by itself: it gets no hint at the command or the rule. Each fault needs thousands of
  * commands, so these tests run only on request:
  *
- *   npm run fuzz:plants
+ *   npm run test:long -- plants
  */
 import { describe, expect, test } from 'vitest';
 import { type Plant, planted } from '../../support/planted-server.ts';
@@ -43,7 +43,7 @@ const FAULTS: [string, Plant[], RegExp][] = [
   ],
 ];
 
-describe.runIf(process.env['FUZZ_PLANTS'] !== undefined)('the fuzzer finds', () => {
+describe('the fuzzer finds', () => {
   test.each(FAULTS)(
     '%s',
     async (_, plants, symptom) => {

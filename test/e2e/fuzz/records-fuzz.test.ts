@@ -1,7 +1,7 @@
 /**
  * What a server runs and what its records say must not differ: after random commands a restart, a replica and Raft followers have its data.
  *
- *   FUZZ_SECONDS=1200 npm run fuzz -- -t restart        or replica, or raft
+ *   FUZZ_SECONDS=1200 npm run test:long -- fuzz -t restart        or replica, or raft
  */
 import { expect, test } from 'vitest';
 import { seedOf } from '../../support/property-seed.ts';

@@ -1,7 +1,7 @@
 /**
  * A leader that is deposed alive shows and keeps nothing that was not committed.
  *
- *   npm run raft:deposals        also with planted faults, each of which the run must find
+ *   npm run test:long -- raft-deposals        also with planted faults, each of which the run must find
  */
 import { afterEach, expect, test } from 'vitest';
 import { type Plant, planted } from '../../support/planted-server.ts';
@@ -53,6 +53,6 @@ afterEach(() => group.removeAll());
 
 test('each held reply gets its own outcome, and memory goes back to the commit', () => runDeposal(group));
 
-test.runIf(process.env['RAFT_PLANTS'] === '1').each(FAULTS)('the run finds %s', async (_, finding, plant) => {
+test.each(process.env['RAFT_PLANTS'] === '1' ? FAULTS : [])('the run finds %s', async (_, finding, plant) => {
   await expect(runDeposal(group, planted([plant]))).rejects.toThrow(finding);
 });

@@ -2,7 +2,7 @@
  * All nodes have the same data after random commands of all types, while leaders change, nodes restart, the log is compacted and connections
  * move. The data is compared after every step, because later writes and flushes would hide a difference.
  *
- *   npm run raft:random        many more commands
+ *   npm run test:long -- raft-random        many more commands
  */
 import fc from 'fast-check';
 import { afterEach, expect, test } from 'vitest';

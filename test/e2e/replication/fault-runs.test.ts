@@ -1,7 +1,7 @@
 /**
  * A master and a replica under kills and network faults (fault-run.ts).
  *
- *   npm run replication:faults     100 runs, which include every fault between two Skeins. Each must heal within 10 s
+ *   npm run test:long -- replication-faults     100 runs, which include every fault between two Skeins. Each must heal within 10 s
  *   FAULT_RUNS=100 npx vitest run test/e2e/replication/fault-runs -t 'killed, load'       some of them
  */
 import fc from 'fast-check';

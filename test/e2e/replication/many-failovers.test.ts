@@ -1,7 +1,7 @@
 /**
  * Two Skeins hand the role of the master back and forth while clients write. No write is lost or doubled, and no full sync is needed.
  *
- *   npm run replication:failovers      1,000 times. On a quiet machine writes should stand for at most 100 ms at p99
+ *   npm run test:long -- replication-failovers      1,000 times. On a quiet machine writes should stand for at most 100 ms at p99
  */
 import { afterEach, expect, test } from 'vitest';
 import { infoNumber } from '../../../bench/support/compare-servers.ts';

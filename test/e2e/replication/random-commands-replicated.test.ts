@@ -2,7 +2,7 @@
  * Replicas have the data of their master after random commands: Skein and stock Redis in both roles, and in a chain. The data is compared
  * after every round of about a hundred commands, because later writes and flushes would hide a difference.
  *
- *   npm run replication:random        a million commands for each chain
+ *   npm run test:long -- replication-random        a million commands for each chain
  */
 import { isDeepStrictEqual } from 'node:util';
 import fc from 'fast-check';

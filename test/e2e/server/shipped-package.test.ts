@@ -64,25 +64,14 @@ describeSkein('the package', () => {
     const code = readdirSync(join(installed, 'dist'), { recursive: true, encoding: 'utf8' });
     expect(code.filter((name) => name.endsWith('.js')).length).toBeLessThan(64);
     expect(readdirSync(installed).sort()).toEqual([
-      ...[
-        'ARCHITECTURE.md',
-        'docs/guide/backup.md',
-        'CHANGELOG.md',
-        'docs/guide/cluster.md',
-        'docs/guide/consistency.md',
-        'docs/guide/embedded.md',
-        'docs/guide/feed.md',
-        'docs/internals/formats.md',
-        'docs/guide/server.md',
-        'docs/internals/memory-layout.md',
-        'LICENSE',
-        'docs/guide/raft.md',
-        'README.md',
-        'docs/guide/replication.md',
-        'docs/guide/transactions.md',
-        'docs/guide/tuning.md',
-      ],
-      ...['dist', 'package.json', 'skein.conf'],
+      'ARCHITECTURE.md',
+      'CHANGELOG.md',
+      'LICENSE',
+      'README.md',
+      'dist',
+      'docs',
+      'package.json',
+      'skein.conf',
     ]);
   });
 

@@ -2,7 +2,7 @@
  * Everything at once: clients of every kind (crowd.ts), snapshots, rewrites and reloads, a disk that is full for a while, kills. Everybody gets
  * an answer, nothing acknowledged is lost, and memory stays bounded while the process runs.
  *
- *   npm run soak                    half an hour
+ *   npm run test:long -- soak                    half an hour
  *   SOAK_SECONDS=60 SOAK_SEED=7 npx vitest run test/e2e/soak
  */
 import { closeSync, openSync, readFileSync, rmSync, statfsSync, writeSync } from 'node:fs';

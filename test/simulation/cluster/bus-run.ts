@@ -43,7 +43,7 @@ export function runBusSeed(seed: number, coverage: BusCoverage, print?: (line: s
     if (complaint !== null) throw new Error(`no agreement after healing: ${complaint}`);
   } catch (cause) {
     for (const node of nodes) cluster.trace(`view of ${node.ip}\n${formatNodesConf(node.view, false)}`);
-    const replay = `BUS_SEED=${seed} BUS_SEEDS=1 BUS_TRACE=1 npm run cluster:simulate`;
+    const replay = `BUS_SEED=${seed} BUS_SEEDS=1 BUS_TRACE=1 npm run test:long -- cluster-simulate`;
     throw new Error(`${(cause as Error).message}\nreplay: ${replay}`, { cause });
   }
   coverage.seeds++;

@@ -1,5 +1,5 @@
 /**
- * `npm run cluster:simulate` runs seeds until one fails.
+ * `npm run test:long -- cluster-simulate` runs seeds until one fails.
  *
  *   BUS_SEED      the first seed (random)
  *   BUS_SEEDS     how many (1000)

@@ -14,6 +14,16 @@ function populate(server: InProcess): string[] {
 describe.each([1, 3])('whole databases in %i shards', (shards) => {
   const everyShard = (record: string): string[] => Array.from({ length: shards }, (_, shard) => `${shard} ${record}`);
 
+  it('FLUSHALL frees a small data set before its reply, and with ASYNC leaves that for later', () => {
+    const server = new InProcess({ shards });
+    populate(server);
+    server.run('FLUSHALL');
+    expect(server.access.liveBytes()).toBe(0);
+    populate(server);
+    server.run('FLUSHALL', 'ASYNC');
+    expect(server.access.liveBytes()).toBeGreaterThan(0);
+  });
+
   it('DBSIZE counts the keys of the database', () => {
     const server = new InProcess({ shards });
     expect(server.run('DBSIZE')).toBe(':0\r\n');

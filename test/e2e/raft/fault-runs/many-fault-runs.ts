@@ -1,5 +1,5 @@
 /**
- *   npm run raft:faults -- [--runs 200] [--seconds 30] [--parallel 1] [--seed N] [--kinds 'kill -9,split']
+ *   npm run test:long -- raft-faults [--runs 200] [--seconds 30] [--parallel 1] [--seed N] [--kinds 'kill -9,split']
  *
  * A seed fixes the settings and the order of the faults, not the timing. An invalid run is checked, but another one takes its place.
  */
@@ -47,7 +47,9 @@ async function runSeed(seed: number): Promise<void> {
   const path = join(tmpdir(), `skein-raft-faults-${seed}.log`);
   writeFileSync(path, [JSON.stringify(plan), result.failure, result.logs].join('\n'));
   const replay = `--runs 1 --seed ${seed} --seconds ${plan.seconds}${kinds ? ` --kinds '${kinds}'` : ''}`;
-  print(`seed ${seed}: FAILED, ${result.failure}\n  logs: ${path}\n  replay: npm run raft:faults -- ${replay}`);
+  print(
+    `seed ${seed}: FAILED, ${result.failure}\n  logs: ${path}\n  replay: npm run test:long -- raft-faults ${replay}`,
+  );
 }
 
 async function lane(): Promise<void> {

@@ -1,6 +1,6 @@
 /**
  * A store is killed, or loses power, at a random call of the system. It must open, and show the state before the interrupted step, after it, or
- * a log between the two. `npm run raft:store` runs it for longer.
+ * a log between the two. `npm run test:long -- raft-store` runs it for longer.
  */
 import assert from 'node:assert';
 import fc from 'fast-check';

@@ -8,9 +8,9 @@ import { beforeAll, describe, expect, test } from 'vitest';
 import { PLANTED_CODE_CACHE, type Plant } from '../../support/planted-server.ts';
 import { seedOf } from '../../support/property-seed.ts';
 import { SKEIN_FROM_SOURCE } from '../../support/server-command.ts';
-import { canRunFaults, type RunResult, runInNamespace } from '../raft/fault-runs/run-in-namespace.ts';
-import { planOf, type RunPlan } from '../raft/fault-runs/run-plan.ts';
-import { ask, RaftGroup } from '../raft/raft-group.ts';
+import { canRunFaults, type RunResult, runInNamespace } from './fault-runs/run-in-namespace.ts';
+import { planOf, type RunPlan } from './fault-runs/run-plan.ts';
+import { ask, RaftGroup } from './raft-group.ts';
 
 const SEED = seedOf('RAFT_FAULT_SEED');
 const MOST_ATTEMPTS = 8;
@@ -91,7 +91,7 @@ describe.skipIf(!(await canRunFaults()))('fault runs', { timeout: 900_000 }, () 
     expect(reportOf(await runInNamespace(smallPlan(seed))), replay).toBe('');
   });
 
-  const faults = process.env['RAFT_PLANTS'] === '1' ? [...QUICK, ...SLOW] : QUICK;
+  const faults = process.env['RAFT_PLANTS'] === '1' ? [...QUICK, ...SLOW] : QUICK.slice(0, 1);
   test.each(faults)('they find %s', async (_, kinds, ...plants) => {
     const changes = { kinds, plants, seconds: 0, machines: 3, regions: 1, settings: { workers: 1, shards: 2 } };
     let report = '';

@@ -1,0 +1,36 @@
+/** `npm run bench` lists the benchmarks, and `npm run bench -- <name>` runs one. Each script begins with its options. */
+import { type NamedRuns, runNamed } from '../test/support/named-runs.ts';
+
+const BENCHMARKS: NamedRuns = {
+  compare: ['GET and SET beside Redis; --parts types,data for each data type', 'node bench/server/compare.ts'],
+  pairs: ['is this tree slower than a commit? 20 alternating pairs', 'node bench/server/commit-pairs.ts'],
+  mix: ['GET and SET 10:1 with 256-byte values', 'node bench/server/mix.ts'],
+  goals: ['the loads in which threads help least, each with its goal', 'node bench/server/goals.ts'],
+  workers: ['CPU per command with 1 to 8 workers', 'node bench/server/worker-counts.ts'],
+  tuning: ['what each setting changes', 'node bench/server/tuning-tables.ts'],
+  atomic: ['scripts, transactions, BLPOP, PUBLISH', 'node bench/server/atomic.ts'],
+  scripts: ['Lua: calls, computations, cjson and applications', 'node bench/server/scripts/script-speed.ts'],
+  large: ['every command that is not O(1), on a million elements', 'node bench/server/large/large-data.ts'],
+  persistence: ['the price of durability and snapshots, and the time to load', 'node bench/server/persistence.ts'],
+  'hit-ratio': ['how good eviction is, and what it costs', 'node bench/server/hit-ratio.ts'],
+  tls: ['GET and SET over TLS', 'node bench/server/tls.ts'],
+  footprint: ['start, memory and idle CPU of the package', 'node build.ts && node bench/server/footprint.ts'],
+  'start-time': ['time and CPU of a start', 'node bench/server/start-time.ts'],
+  pause: ['the longest pause while keys are loaded', 'node bench/server/load-pause.ts'],
+  blocking: ['from RPUSH to the client that waits in BLPOP', 'node bench/server/blocking-latency.ts'],
+  'reads-beside-writes': ['GET under appendfsync always', 'node bench/server/reads-beside-writes.ts'],
+  'leaving-clients': ['what others notice when clients with much state leave', 'node bench/server/leaving-clients.ts'],
+  replication: [
+    'a master with a replica, a full sync, failover by Sentinel',
+    'node bench/features/replication-speed.ts',
+  ],
+  cluster: ['what cluster mode costs; failovers beside Redis', 'node bench/features/cluster-speed.ts'],
+  raft: ['a Raft group beside etcd', 'node bench/features/raft/beside-etcd.ts'],
+  migrate: ['what others notice while MIGRATE moves a large key', 'node bench/features/migrate-pauses.ts'],
+  http: ['the HTTP port beside a bare HTTP server', 'node bench/features/http.ts'],
+  'failover-demo': ['shows a failover, and measures nothing', 'node bench/features/failover-demo.ts'],
+  command: ['nanoseconds per command, without sockets', 'node bench/micro/micro-command.ts'],
+  chart: ['draws the chart of the last results of compare', 'node bench/support/chart.ts'],
+};
+
+process.exit(runNamed('bench', BENCHMARKS));

@@ -1,0 +1,198 @@
+/** Every registered type, and the sample one, passes every way on which a value is copied, saved, sent or freed. */
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { DATA_TYPES } from '../../../src/storage/keyspace/data-type-table.ts';
+import { withFeature } from '../../support/feature-lists.ts';
+import { type Plant, planted } from '../../support/planted-server.ts';
+import { ReplyError } from '../../support/reply-reader.ts';
+import type { Command, RespClient } from '../../support/resp-client.ts';
+import { SKEIN_FROM_SOURCE } from '../../support/server-command.ts';
+import { ServerGroup, type ServerProcess } from '../../support/server-process.ts';
+import { waitUntil } from '../../support/wait-until.ts';
+import { TestCluster } from '../cluster/test-cluster.ts';
+import { ask, RaftGroup } from '../raft/raft-group.ts';
+import { SAMPLE } from './sample-feature.ts';
+
+interface Sample {
+  /** Returns the command that adds element `n`. */
+  add(key: string, n: number): Command;
+  /** Returns the command that shows the whole value. */
+  show(key: string): Command;
+}
+
+const SAMPLES: Readonly<Record<string, Sample>> = {
+  string: { add: (key, n) => ['APPEND', key, `part ${n} `.repeat(5)], show: (key) => ['GET', key] },
+  list: { add: (key, n) => ['RPUSH', key, `item ${n} `.repeat(5)], show: (key) => ['LRANGE', key, 0, -1] },
+  set: { add: (key, n) => ['SADD', key, `member ${n}`], show: (key) => ['SORT_RO', key, 'ALPHA'] },
+  zset: { add: (key, n) => ['ZADD', key, n, `member ${n}`], show: (key) => ['ZRANGE', key, 0, -1, 'WITHSCORES'] },
+  hash: {
+    add: (key, n) => ['HSET', key, `field ${n}`, n],
+    show: (key) => ['HMGET', key, ...range(1100).map((n) => `field ${n}`)],
+  },
+  stream: { add: (key, n) => ['XADD', key, `${n + 1}-0`, 'n', n], show: (key) => ['XRANGE', key, '-', '+'] },
+  tally: { add: (key, n) => ['TALLY.ADD', key, n], show: (key) => ['TALLY.GET', key] },
+};
+
+/** The sizes give the compact and the large encodings. All keys are in one slot. */
+const KEYS = Object.entries(SAMPLES).flatMap(([type, sample]) =>
+  [3, 1000].map((size) => ({ type, size, sample, key: `{a}${type}:${size}` })),
+);
+const SLOT = 15495;
+const REWRITTEN = /^(?=.*aof_rewrite_in_progress:0)(?=.*aof_last_bgrewrite_status:ok)(?=.*aof_rewrites:1)/s;
+
+/** A script that needs a further shard always finds its latch busy, so it is undone and starts again. */
+const BUSY_LATCHES: Plant = {
+  file: 'src/engine/dispatch/atomic-batch.ts',
+  text: 'tryLatchMore(shards: Int32Array, count: number): boolean {',
+  replacement: 'tryLatchMore(shards: Int32Array, count: number): boolean { if (count > 0) return false;',
+};
+const BUILD = planted([withFeature(new URL('sample-feature.ts', import.meta.url), 'SAMPLE'), BUSY_LATCHES]);
+const OPTIONS = { workers: 1, shards: 4, 'enable-debug-command': 'yes' };
+
+const servers = new ServerGroup();
+const group = new RaftGroup();
+afterAll(() => Promise.all([servers.removeAll(), group.removeAll()]));
+
+function range(length: number): number[] {
+  return Array.from({ length }, (_, n) => n);
+}
+
+async function fill(client: RespClient): Promise<void> {
+  for (const { key, size, sample } of KEYS) {
+    const replies = await client.pipeline(range(size).map((n) => sample.add(key, n)));
+    expect(replies.filter((reply) => reply instanceof ReplyError)).toEqual([]);
+  }
+}
+
+function untilShown(client: RespClient, pattern: RegExp): Promise<void> {
+  return waitUntil(`INFO shows ${pattern}`, async () => pattern.test(String(await client.must('INFO'))));
+}
+
+function shown(client: RespClient, suffix = ''): Promise<unknown[]> {
+  return client.pipeline(KEYS.map(({ key, sample }) => sample.show(key + suffix)));
+}
+
+function digests(client: RespClient, suffix = ''): Promise<unknown> {
+  return client.must('DEBUG', 'DIGEST-VALUE', ...KEYS.map(({ key }) => key + suffix));
+}
+
+let server: ServerProcess;
+let client: RespClient;
+let values: unknown[];
+let digest: unknown;
+
+async function expectAll(where: RespClient, suffix = ''): Promise<void> {
+  expect(await shown(where, suffix)).toEqual(values);
+  expect(await digests(where, suffix)).toEqual(digest);
+}
+
+async function restart(): Promise<void> {
+  await server.kill();
+  server = servers.add(await server.restart());
+  client = await server.connect();
+}
+
+beforeAll(async () => {
+  server = await servers.start({ ...BUILD, skeinOptions: { ...OPTIONS, appendonly: 'yes' } });
+  client = await server.connect();
+  await fill(client);
+  values = await shown(client);
+  digest = await digests(client);
+});
+
+test('each type has a sample', async () => {
+  const names = [...DATA_TYPES, ...SAMPLE.types!].flatMap((type) => type?.name ?? []);
+  expect(Object.keys(SAMPLES).sort()).toEqual(['string', ...names].sort());
+  expect(await client.pipeline(KEYS.map(({ key }) => ['TYPE', key]))).toEqual(KEYS.map(({ type }) => type));
+  expect(new Set(digest as string[]).size).toBe(KEYS.length);
+});
+
+describe('a value stays the same through', () => {
+  test('DUMP and RESTORE', async () => {
+    for (const { key } of KEYS) {
+      const reply = await client.callRaw(['DUMP', key]);
+      await client.must('RESTORE', `${key}:restored`, 0, reply.subarray(reply.indexOf('\n') + 1, -2));
+    }
+    await expectAll(client, ':restored');
+  });
+
+  test('COPY and RENAME, also to another shard', async () => {
+    for (const { key } of KEYS) {
+      await client.must('COPY', key, `{b}${key}`);
+      await client.must('RENAME', `{b}${key}`, `${key}:copied`);
+    }
+    await expectAll(client, ':copied');
+  });
+
+  test('a restart, and a rewrite of the journal', async () => {
+    await restart();
+    await expectAll(client, ':copied');
+    await client.must('BGREWRITEAOF');
+    await untilShown(client, REWRITTEN);
+    await restart();
+    await expectAll(client);
+  });
+
+  test('later changes, for a reader of a snapshot', async () => {
+    const reader = await server.connect();
+    await reader.must('CLIENT', 'SNAPSHOT', 'ON');
+    for (const { key, size, sample } of KEYS) await client.must(...sample.add(`${key}:copied`, size));
+    await client.must('DEL', ...KEYS.map(({ key }) => `${key}:restored`));
+    expect(await shown(reader, ':copied')).toEqual(values);
+    expect(await shown(reader, ':restored')).toEqual(values);
+    reader.close();
+  });
+
+  test('a script that is undone', async () => {
+    const script = "redis.call(unpack(ARGV)); redis.call('get', '{b}'); return redis.call('get', '{c}')";
+    for (const { key, size, sample } of KEYS) {
+      await client.must('COPY', key, `${key}:script`);
+      await client.must('EVAL', script, 1, `${key}:script`, ...sample.add(`${key}:script`, size));
+    }
+    // These have got the same element once, without a script.
+    expect(await digests(client, ':script')).toEqual(await digests(client, ':copied'));
+  });
+
+  test('a full synchronization', async () => {
+    const replica = await servers.start({
+      ...BUILD,
+      skeinOptions: { ...OPTIONS, shards: 3, replicaof: ['127.0.0.1', server.port] },
+    });
+    const reader = await replica.connect();
+    await untilShown(reader, /master_link_status:up/);
+    await expectAll(reader);
+    await replica.kill();
+  });
+
+  test('the snapshot and the log of a Raft group', async () => {
+    const leader = await group.add(OPTIONS, BUILD);
+    const writer = await leader.connect();
+    await fill(writer);
+    await writer.must('BGREWRITEAOF');
+    await untilShown(writer, REWRITTEN);
+    const follower = await group.add(OPTIONS, BUILD);
+    await group.untilVoters(2);
+    for (const { key } of KEYS) await writer.must('COPY', key, `${key}:copied`);
+    await group.untilApplied();
+    expect(await ask(follower, 'DEBUG', 'DIGEST')).toBe(await writer.must('DEBUG', 'DIGEST'));
+    await expectAll(writer, ':copied');
+    await group.removeAll();
+  });
+
+  test('MIGRATE, and an atomic migration of its slot', async () => {
+    const cluster = await TestCluster.start(servers, { masters: [SKEIN_FROM_SOURCE, SKEIN_FROM_SOURCE], build: BUILD });
+    const [target, source] = cluster.nodes;
+    await fill(source.client);
+    await cluster.moveSlot(SLOT, source, target);
+    await expectAll(target.client);
+    await cluster.moveAtomically(SLOT, SLOT, target, source);
+    await expectAll(source.client);
+  });
+});
+
+test('eviction frees all memory of each type', async () => {
+  await client.must('CONFIG', 'SET', 'maxmemory-policy', 'allkeys-random', 'maxmemory', 1);
+  await untilShown(client, /evicted_keys:[1-9].*# Keyspace\r\n(?!db)/s);
+  await client.must('CONFIG', 'SET', 'maxmemory', 0);
+  await client.must('FLUSHALL');
+  await untilShown(client, /allocator_allocated:0\r/);
+});

@@ -1,0 +1,47 @@
+/** The core runs without any feature, and with one that it has never heard of. */
+import { afterEach, expect, test } from 'vitest';
+import { NO_FEATURES, withFeature } from '../../support/feature-lists.ts';
+import { planted } from '../../support/planted-server.ts';
+import { ServerGroup } from '../../support/server-process.ts';
+import { waitUntil } from '../../support/wait-until.ts';
+
+const servers = new ServerGroup();
+afterEach(() => servers.removeAll());
+
+test('a server without features runs commands, scripts and transactions, and keeps its data', async () => {
+  const server = await servers.start({ ...planted([NO_FEATURES]), options: { appendonly: 'yes' } });
+  const client = await server.connect();
+  const replies = await client.pipeline([
+    ['MULTI'],
+    ['RPUSH', 'list', 'a'],
+    ['EVAL', "return redis.call('incr', KEYS[1])", 1, 'n'],
+    ['EXEC'],
+  ]);
+  expect(replies.at(-1)).toEqual([1, 1]);
+  for (const name of ['ROLE', 'CLUSTER', 'MIGRATE', 'SENTINEL'])
+    expect(String(await client.callRaw([name]))).toContain('unknown command');
+  expect(await client.must('INFO', 'everything')).not.toContain('# Replication');
+  await client.must('SAVE');
+  await server.kill();
+  const again = await servers.add(await server.restart()).connect();
+  expect(await again.must('GET', 'n')).toBe('1');
+});
+
+test('a feature adds commands, a setting, a periodic task and a section of INFO', async () => {
+  const sample = withFeature(new URL('sample-feature.ts', import.meta.url), 'SAMPLE');
+  const server = await servers.start({ ...planted([sample]), skeinOptions: { 'tally-max-number': 10 } });
+  const client = await server.connect();
+  expect(String(await client.callRaw(['TALLY.ADD', 'k', 11]))).toContain('above tally-max-number');
+  await client.must('CONFIG', 'SET', 'tally-max-number', 20);
+  await client.must('TALLY.ADD', 'k', 11);
+  expect(
+    await client.pipeline([
+      ['TALLY.GET', 'k'],
+      ['TYPE', 'k'],
+    ]),
+  ).toEqual([[1, 11], 'tally']);
+  expect(String(await client.callRaw(['GET', 'k']))).toContain('WRONGTYPE');
+  await waitUntil('the task has run', async () =>
+    /# Tally\r\ntally_ticks:[1-9]/.test(String(await client.must('INFO'))),
+  );
+});

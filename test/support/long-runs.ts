@@ -1,0 +1,102 @@
+/** The tests that take too long for CI: `npm run test:long` lists them, and `npm run test:long -- <name>` runs one. */
+import { type NamedRuns, runNamed } from './named-runs.ts';
+
+/** A long run goes to new places, so it has a random seed. What fails prints the seed. */
+function vitest(...paths: string[]): string {
+  return `PROPERTY_SEED=\${PROPERTY_SEED:-random} vitest run --testTimeout=3600000 ${paths.map((path) => `test/${path}`).join(' ')}`;
+}
+
+const LONG_RUNS: NamedRuns = {
+  plants: ['faults that the checkers and the fuzzer must find', 'vitest run --project plants'],
+  fuzz: [
+    'random commands against -t restart, replica or raft, for FUZZ_SECONDS (300)',
+    `FUZZ_SECONDS=\${FUZZ_SECONDS:-300} ${vitest('e2e/fuzz/records')}`,
+  ],
+  attacks: [
+    'all hostile clients at once, for ATTACK_SECONDS (600)',
+    `ATTACK_SECONDS=\${ATTACK_SECONDS:-600} ${vitest('e2e/soak/attacks')}`,
+  ],
+  soak: [
+    'half an hour of clients of all kinds, snapshots, a full disk and kills',
+    `SOAK_SECONDS=1800 ${vitest('e2e/soak/soak')}`,
+  ],
+  crash: [
+    'kills and power failures, for hours',
+    `CRASH_ROUNDS=50 CRASH_CUTS=100 POWER_ROUNDS=25 CRASH_PASSAGES=100 ${vitest('e2e/crash', 'unit/storage/files')}`,
+  ],
+  race: [
+    'concurrent clients under the checkers',
+    `CHURN_THREADS=100 MOVES=10000 RACE_ROUNDS=210 RACE_TRANSACTIONS=100000 HUNT_SECONDS=120 ${vitest('e2e/checkers')}`,
+  ],
+  differential: [
+    'random commands and Lua programs against the reference servers',
+    `DIFFERENTIAL_RUNS=1500 LUA_PROGRAMS=10000 ${vitest('e2e/differential')}`,
+  ],
+  versions: [
+    'CLIENT ONCE, snapshots of connections and histories',
+    `PAST_ROUNDS=1500 PAST_ELEMENTS=1000000 ONCE_CRASHES=30 ${vitest('e2e/versions')}`,
+  ],
+  'node-versions': [
+    'clients and a Raft group on each supported version of Node.js',
+    'node test/support/node-versions.ts',
+  ],
+  'no-features': [
+    'the tests of a single server, built with an empty list of features',
+    'node test/support/without-features.ts',
+  ],
+  suite: ["Redis's own Tcl tests; name units to run only those", 'bash test/compat/run-redis-suite.sh'],
+  'suite-replication': ["Redis's units of replication", 'bash test/compat/run-redis-suite.sh --replication'],
+  'suite-sentinel': ["Redis's tests of Sentinel, with Skein as the servers", 'bash test/compat/run-sentinel-suite.sh'],
+  'suite-cluster': [
+    "Redis's tests of the cluster; with --mixed, every second node is Redis",
+    'bash test/compat/run-cluster-suite.sh',
+  ],
+  'replication-faults': [
+    '100 runs with kills in each phase of a sync and, as root, with bad links',
+    `FAULT_RUNS=100 ${vitest('e2e/replication/fault-runs')}`,
+  ],
+  'replication-failovers': ['1,000 FAILOVERs under load', `FAILOVERS=1000 ${vitest('e2e/replication/many-failovers')}`],
+  'replication-random': [
+    'a million random commands for each pairing of Skein and Redis',
+    `REPLICATED_COMMANDS=1000000 ${vitest('e2e/replication/random-commands')}`,
+  ],
+  'cluster-simulate': [
+    'the cluster bus on virtual time, for BUS_SEEDS (1,000)',
+    'node test/simulation/cluster/simulate-bus.ts',
+  ],
+  'cluster-reshard': [
+    '1,000 slots move under load, in each of four ways',
+    `RESHARD_SLOTS=1000 ${vitest('e2e/cluster/reshard-under-load')}`,
+  ],
+  'cluster-faults': [
+    'as root: CLUSTER_FAULT_RUNS (10) runs with kills and partitions',
+    `CLUSTER_FAULT_RUNS=\${CLUSTER_FAULT_RUNS:-10} ${vitest('e2e/cluster/cluster-fault-runs')}`,
+  ],
+  'raft-simulate': [
+    'Raft groups on virtual time, for RAFT_SEEDS or RAFT_SECONDS',
+    'node test/simulation/raft/simulate.ts',
+  ],
+  'raft-simulate-real': [
+    'the same over the real store, journals and keyspace',
+    'node test/simulation/raft/simulate.ts real',
+  ],
+  'raft-store': [
+    'the files of a member over 20,000 runs with kills and power failures',
+    `STORE_RUNS=20000 ${vitest('unit/features/raft/store-power-loss')}`,
+  ],
+  'raft-random': [
+    'over 100,000 random commands while leaders change and nodes restart',
+    `RAFT_STEPS=480 ${vitest('e2e/raft/random-rounds')}`,
+  ],
+  'raft-deposals': [
+    'a leader is deposed alive, with planted faults',
+    'RAFT_PLANTS=1 vitest run test/e2e/raft/deposed-leader',
+  ],
+  'raft-faults': [
+    'as root: 200 fault runs of 30 s over real processes',
+    'node test/e2e/raft/fault-runs/many-fault-runs.ts',
+  ],
+  'raft-plants': ['as root: planted faults that those runs must find', 'RAFT_PLANTS=1 vitest run --project fault-runs'],
+};
+
+process.exit(runNamed('test:long', LONG_RUNS));
