@@ -1,5 +1,6 @@
 /** Sends the replies of commands as JSON. A long answer is sent in parts, as fast as the client takes them. */
 
+import Denque from 'denque';
 import type { ReplyTaker } from '../../server/net/local-socket.ts';
 import type { HttpExchange } from './http-exchange.ts';
 import type { JsonReplies } from './json-replies.ts';
@@ -26,7 +27,7 @@ export class RestAnswer implements ReplyTaker {
   private hasBegun = false;
   private isFull = false;
   /** Replies after those that `json` has. */
-  private readonly later: Range[] = [];
+  private readonly later = new Denque<Range>();
   /** Bytes of the present range that the connection waits for. */
   private kept = 0;
 

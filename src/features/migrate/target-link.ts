@@ -1,10 +1,10 @@
 /** A connection to the client port of a server that gets keys. It carries commands whose replies are one line, or an array of one such reply. */
-import net from 'node:net';
+
+import type net from 'node:net';
+import Denque from 'denque';
 import type { SettingsStore } from '../../config/settings-store.ts';
 import type { Host, Timer } from '../../env/host.ts';
-import { outgoingAddress } from '../../server/net/outgoing-address.ts';
-import { tlsLibrary } from '../../server/net/tls-library.ts';
-import { readClientMaterial } from '../../server/net/tls-material.ts';
+import { dial } from '../../server/net/dial.ts';
 
 /** Texts are latin1. An array is one argument in pieces. */
 export type Words = readonly (string | number | Buffer | Buffer[])[];
@@ -47,8 +47,8 @@ export class TargetLink {
   private timer: Timer | null = null;
   private isConnected = false;
   private isWriting = false;
-  private readonly unsent: Buffer[] = [];
-  private readonly requests: Request[] = [];
+  private readonly unsent = new Denque<Buffer>();
+  private readonly requests = new Denque<Request>();
   private partialLine = '';
 
   /** Uses TLS if `tls-cluster` is set. */
@@ -56,18 +56,12 @@ export class TargetLink {
     const { host, settings } = thread;
     this.host = host;
     this.timeoutMs = timeoutMs;
-    const address = outgoingAddress(settings, name, port);
     const onConnect = host.guard(() => {
       this.isConnected = true;
       this.writeNext();
     }, undefined);
     try {
-      // as for replicas, the authority counts, not the name in the certificate
-      const tls = settings.flag('tls-cluster') && {
-        ...readClientMaterial(settings),
-        checkServerIdentity: () => undefined,
-      };
-      this.socket = tls ? tlsLibrary().connect({ ...address, ...tls }, onConnect) : net.connect(address, onConnect);
+      this.socket = dial(settings, name, port, { tls: settings.flag('tls-cluster'), onConnect });
     } catch (error) {
       this.fail((error as Error).message);
       return;
@@ -118,7 +112,7 @@ export class TargetLink {
     this.partialLine = lines.pop()!;
     for (const line of lines) {
       if (line === '*1') continue;
-      const request = this.requests[0];
+      const request = this.requests.peekFront();
       if (request === undefined || !/^([-+:]|\*-1$)/.test(line))
         return this.fail('the target has sent an unexpected reply');
       if (request.lines.push(line) === request.count) this.requests.shift()!.resolve(request.lines);
@@ -153,8 +147,8 @@ export class TargetLink {
     this.error ??= new TargetError(message, this.phase, isTimeout);
     this.timer?.close();
     this.socket?.destroy();
-    this.unsent.length = 0;
-    for (const request of this.requests.splice(0)) request.reject(this.error);
+    this.unsent.clear();
+    while (this.requests.length > 0) this.requests.shift()!.reject(this.error);
   }
 }
 

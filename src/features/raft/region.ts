@@ -1,5 +1,6 @@
 /** The driver of one region: it joins the core to store, peers and data. Events only change the core; a turn then does all that follows. */
 
+import Denque from 'denque';
 import type { ShardRange } from '../../storage/shard/shard-range.ts';
 import type { FollowerProgress } from './core/follower-progress.ts';
 import type { Leadership } from './core/leadership.ts';
@@ -52,7 +53,7 @@ export class Region implements DriverContext {
   private readonly snapshots: RegionSnapshots;
   private readonly tasks: LeaderTasks;
   private readonly publisher: StatusPublisher;
-  private readonly takeOvers: { untilMs: number; done: Done }[] = [];
+  private readonly takeOvers = new Denque<{ untilMs: number; done: Done }>();
   private askAtMs = -Infinity;
   private isTurnDue = false;
   private isStopped = false;
@@ -315,8 +316,9 @@ export class Region implements DriverContext {
 
   /** It asks only with fresh data, because clients wait while a new leader catches up. */
   private pursueTakeOver(nowMs: number): void {
-    if (this.status.serves) for (const { done } of this.takeOvers.splice(0)) done(null);
-    else if (nowMs > this.takeOvers[0].untilMs) this.takeOvers.shift()!.done(new Error('the leader did not hand over'));
+    if (this.status.serves) for (let left = this.takeOvers.length; left > 0; left--) this.takeOvers.shift()!.done(null);
+    else if (nowMs > this.takeOvers.peekFront()!.untilMs)
+      this.takeOvers.shift()!.done(new Error('the leader did not hand over'));
     else if (nowMs >= this.askAtMs && this.isFresh(nowMs)) {
       this.askAtMs = nowMs + 3 * this.host.timing.electionMs;
       this.core.askForTransfer();

@@ -9,6 +9,7 @@
  *              it all operations that it may have seen (rule "a round is a moment").
  */
 
+import Denque from 'denque';
 import { ChainReader } from '../../../native-free-shm/block-chain.ts';
 import { JournalControl } from '../../storage/journal/journal-control.ts';
 import { GLOBAL, type JournalMemory, JournalWords } from '../../storage/journal/journal-memory.ts';
@@ -25,7 +26,7 @@ export class RoundCutter {
   private readonly words: JournalWords[] = [];
   private readonly chains: ChainReader[] = [];
   private readonly headLows: Int32Array;
-  private readonly uncommitted: { index: number; ends: number[] }[] = [];
+  private readonly uncommitted = new Denque<{ index: number; ends: number[] }>();
   private hasFence = false;
 
   /** One object for each time that the node leads. */
@@ -73,7 +74,7 @@ export class RoundCutter {
   commit(index: number): boolean {
     const { uncommitted, words } = this;
     let ends: number[] | null = null;
-    while (uncommitted.length > 0 && uncommitted[0].index <= index) ends = uncommitted.shift()!.ends;
+    while (uncommitted.length > 0 && uncommitted.peekFront()!.index <= index) ends = uncommitted.shift()!.ends;
     if (ends === null) return false;
     for (let i = 0; i < words.length; i++) words[i].storeDurable(ends[i]);
     return true;

@@ -1,7 +1,8 @@
 /** TCP or, with `tls-cluster`, TLS between the members of a Raft group or the nodes of a cluster. */
+
 import net from 'node:net';
 import type { SettingsStore } from '../../config/settings-store.ts';
-import { outgoingAddress } from './outgoing-address.ts';
+import { dial } from './dial.ts';
 import { certificateError, tlsLibrary } from './tls-library.ts';
 import { readClientMaterial, readTlsMaterial } from './tls-material.ts';
 
@@ -19,18 +20,12 @@ export const PLAIN_TRANSPORT: Transport = {
 /** Reads the certificates now. Throws TlsSettingsError. */
 export function transportOf(settings: SettingsStore): Transport {
   if (!settings.flag('tls-cluster'))
-    return { ...PLAIN_TRANSPORT, connect: (host, port) => net.connect(outgoingAddress(settings, host, port)) };
+    return { ...PLAIN_TRANSPORT, connect: (host, port) => dial(settings, host, port, { tls: false }) };
   const tls = tlsLibrary();
   const server = tls.createSecureContext(readTlsMaterial(settings));
   const client = tls.createSecureContext(readClientMaterial(settings));
   return {
-    // as in Redis, the authority counts, not the name in the certificate
-    connect: (host, port) =>
-      tls.connect({
-        ...outgoingAddress(settings, host, port),
-        secureContext: client,
-        checkServerIdentity: () => undefined,
-      }),
+    connect: (host, port) => dial(settings, host, port, { tls: client }),
     accept(raw) {
       const socket = new tls.TLSSocket(raw, {
         isServer: true,

@@ -7,11 +7,13 @@
  *
  * socket-arrivals.ts is the worker's end of the last two. It answers each message with a byte.
  */
+
 import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
 import net from 'node:net';
 import { tmpdir } from 'node:os';
 import { dirname, join, sep } from 'node:path';
+import Denque from 'denque';
 import { randomHex } from '../../env/random.ts';
 import type { WorkerLink } from '../threads/supervisor.ts';
 import type { SocketMessage, SocketSource, SocketWay } from '../threads/thread-messages.ts';
@@ -99,7 +101,7 @@ export class SocketPassage {
 /** Messages for one worker. Each waits for the answer to the one before: then the worker has the descriptor, and this thread closes its own. */
 class DescriptorQueue {
   private readonly line: DescriptorLine;
-  private readonly queue: SocketMessage[] = [];
+  private readonly queue = new Denque<SocketMessage>();
 
   constructor(line: DescriptorLine) {
     this.line = line;
@@ -114,7 +116,8 @@ class DescriptorQueue {
   }
 
   private sendFirst(): void {
-    if (this.queue.length > 0) this.line.send(JSON.stringify({ ...this.queue[0], socket: null }), this.queue[0].socket);
+    const first = this.queue.peekFront();
+    if (first !== undefined) this.line.send(JSON.stringify({ ...first, socket: null }), first.socket);
   }
 }
 

@@ -6,8 +6,10 @@
  * A handshake needs about a millisecond, most of it for one signature after the client's first bytes. So these bytes wait in a queue, from
  * which each event loop iteration takes few: a crowd of new clients does not hold up the others. A client that sends nothing costs a socket.
  */
+
 import type { Socket } from 'node:net';
 import type { SecureContext, TLSSocket } from 'node:tls';
+import Denque from 'denque';
 import type { SettingsStore } from '../../config/settings-store.ts';
 import type { Host, Timer } from '../../env/host.ts';
 import { addressText } from './socket-adoption.ts';
@@ -35,7 +37,7 @@ export interface TlsTaker {
 export class TlsHandshakes {
   private readonly parts: TlsHandshakesParts;
   /** Each starts one handshake. */
-  private readonly queue: (() => void)[] = [];
+  private readonly queue = new Denque<() => void>();
   /** Sockets whose handshakes have not ended. */
   private readonly open = new Set<Socket>();
   private context: SecureContext | null = null;

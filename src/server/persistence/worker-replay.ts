@@ -3,6 +3,7 @@
  * event loop keeps running, clients get LOADING and INFO works. Records run like commands, but without client, gate and journal.
  */
 
+import Denque from 'denque';
 import type { CommandTable } from '../../engine/api/command.ts';
 import type { Executor } from '../../engine/dispatch/executor.ts';
 import { HalfAppliedError } from '../../engine/dispatch/record-errors.ts';
@@ -57,7 +58,7 @@ export type LoadJob = LoadSteps<FromWorker>;
 
 export class WorkerLoader {
   private readonly parts: WorkerLoadParts;
-  private readonly jobs: LoadJob[] = [];
+  private readonly jobs = new Denque<LoadJob>();
   private readonly delay: LoadDelay;
   /** The first job waits for bytes. */
   private isWaiting = false;
@@ -105,7 +106,7 @@ export class WorkerLoader {
     this.delay.beginSlice(nowMs);
     try {
       while (this.jobs.length > 0 && !this.delay.isDue && this.parts.host.clock.steadyMs() < nowMs + SLICE_MS) {
-        const step = this.jobs[0].next();
+        const step = this.jobs.peekFront()!.next();
         this.isWaiting = step.value === WAITS;
         if (this.isWaiting) return;
         if (!step.done) continue;

@@ -1,4 +1,5 @@
 /** What a leader knows about one follower, and how much it may send to it. */
+import Denque from 'denque';
 import { sizeOfRound } from './raft-log.ts';
 import type { NodeId, Round } from './raft-types.ts';
 
@@ -31,7 +32,7 @@ export class FollowerProgress {
   confirmedStamp = 0;
   private waitingStamp = 0;
   private waitingNumber = 0;
-  private inFlight: { lastIndex: number; bytes: number }[] = [];
+  private readonly inFlight = new Denque<{ lastIndex: number; bytes: number }>();
   /** How far the last probe went back; 0 while rounds flow. */
   private probeStep = 0;
   private goalIndex = 0;
@@ -58,7 +59,7 @@ export class FollowerProgress {
   acknowledged(index: number): void {
     if (index > this.match) this.unusedSnapshots = 0;
     this.match = Math.max(this.match, index);
-    while (this.inFlight.length > 0 && this.inFlight[0].lastIndex <= index)
+    while (this.inFlight.length > 0 && this.inFlight.peekFront()!.lastIndex <= index)
       this.bytesInFlight -= this.inFlight.shift()!.bytes;
     if (this.match < this.next - 1) return;
     this.next = this.match + 1;
@@ -72,7 +73,7 @@ export class FollowerProgress {
     this.probeStep = Math.max(1, this.probeStep * 2);
     const guess = Math.min(lastPossible, Math.max(index - this.probeStep, baseIndex));
     this.next = Math.max(this.match, guess) + 1;
-    this.inFlight = [];
+    this.inFlight.clear();
     this.bytesInFlight = 0;
     this.needsMessage = true;
   }

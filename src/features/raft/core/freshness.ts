@@ -4,11 +4,13 @@
  */
 const MAX_WAITING = 64;
 
+import Denque from 'denque';
+
 export class Freshness {
   /** Random, so that a stamp from before a restart, when the clock had another origin, is out of range. */
   private readonly firstStamp: number;
   private readonly startMs: number;
-  private readonly waiting: { atMs: number; committed: number }[] = [];
+  private readonly waiting = new Denque<{ atMs: number; committed: number }>();
   private newestStamp: number;
   private freshAtMs = -Infinity;
 
@@ -31,7 +33,8 @@ export class Freshness {
 
   /** The rounds up to `applied` hold all that was committed before the returned time. */
   at(applied: number): number {
-    while (this.waiting.length > 0 && this.waiting[0].committed <= applied) this.freshAtMs = this.waiting.shift()!.atMs;
+    while (this.waiting.length > 0 && this.waiting.peekFront()!.committed <= applied)
+      this.freshAtMs = this.waiting.shift()!.atMs;
     return this.freshAtMs;
   }
 

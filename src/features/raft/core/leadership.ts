@@ -1,4 +1,5 @@
 /** One term as leader: replication, commit, confirmations and the lease. Nothing of it outlives the term. */
+import Denque from 'denque';
 import { FollowerProgress } from './follower-progress.ts';
 import { encodeMembers, hasMajority, isVoter, memberOf } from './members.ts';
 import { NO_BYTES, type RaftLog } from './raft-log.ts';
@@ -34,7 +35,7 @@ export class Leadership {
   private readonly noopIndex: number;
   private number = 0;
   /** When the broadcasts behind `confirmed` were sent. */
-  private readonly sentAtMs: number[] = [];
+  private readonly sentAtMs = new Denque<number>();
   private wantsBroadcast = false;
   private heartbeatAtMs = 0;
   private announcedCommit = 0;

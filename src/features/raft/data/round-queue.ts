@@ -1,5 +1,7 @@
 /** Worker 0 applies the rounds that the Raft thread sends, in slices, so that it keeps serving its clients. */
+
 import type { MessagePort } from 'node:worker_threads';
+import Denque from 'denque';
 import { HalfAppliedError } from '../../../engine/dispatch/record-errors.ts';
 import { COUNTER } from '../../../engine/stats/server-counters.ts';
 import { replayExecutor } from '../../../server/worker/worker-loading.ts';
@@ -20,7 +22,7 @@ export class RoundQueue {
   private readonly applier: RoundApplier;
   /** Those of the applier's context. INFO counts only its changes. */
   private readonly counters: Float64Array;
-  private readonly orders: ApplyOrder[] = [];
+  private readonly orders = new Denque<ApplyOrder>();
   /** The next round of the first order. */
   private next = 0;
   private attempts = 0;
@@ -73,7 +75,7 @@ export class RoundQueue {
   /** Runs under the latches of a round that is half applied. Reads that have passed the gate go back to it, and find no data here. */
   private hideRegion(): void {
     const { access } = this.worker;
-    const region = this.worker.server.features.raft!.regions[this.orders[0].region];
+    const region = this.worker.server.features.raft!.regions[this.orders.peekFront()!.region];
     region.isRepairing = true;
     region.mode = MODE.loading;
     access.renewGeneration();
@@ -94,7 +96,7 @@ export class RoundQueue {
     const endMs = host.clock.steadyMs() + SLICE_MS;
     executor.latching.keepsPriority = false;
     while (this.orders.length > 0 && (access.stateBits() & STATE.snapshotFull) === 0) {
-      const { id, bytes, ends, shards } = this.orders[0];
+      const { id, bytes, ends, shards } = this.orders.peekFront()!;
       if (this.next === ends.length) {
         this.orders.shift();
         this.next = 0;

@@ -2,6 +2,7 @@
  * What a leader does in several steps: it changes members, hands over, and splits. One task runs at a time.
  * A task is a generator that yields the condition for its next step.
  */
+import Denque from 'denque';
 import type { Leadership } from '../core/leadership.ts';
 import { hasMajority, isVoter, memberOf, votersOf, withMember, withoutMember } from '../core/members.ts';
 import { type Members, NOBODY, type NodeAddress, type NodeId } from '../core/raft-types.ts';
@@ -29,7 +30,7 @@ const PATIENCE_WITH_PAUSE = 2;
 export class LeaderTasks {
   private readonly region: DriverContext;
   private readonly driver: DataDriver;
-  private readonly queue: Task[] = [];
+  private readonly queue = new Denque<Task>();
 
   constructor(region: DriverContext, driver: DataDriver) {
     this.region = region;
@@ -67,7 +68,7 @@ export class LeaderTasks {
 
   step(nowMs: number): void {
     while (this.queue.length > 0) {
-      const task = this.queue[0];
+      const task = this.queue.peekFront()!;
       const outcome = this.advance(task, nowMs);
       if (outcome === 'waits') return;
       this.queue.shift();

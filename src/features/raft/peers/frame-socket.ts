@@ -4,7 +4,9 @@
  * Each side pings when it has nothing to send, and closes the connection when the other is silent. TCP alone would take minutes to
  * give up, and its growing pauses would delay the first messages after a partition.
  */
+
 import type { Socket } from 'node:net';
+import Denque from 'denque';
 import { BadMessageError } from '../message-codec.ts';
 
 /** `long` announces the length of a message that comes in frames of the type `piece`. */
@@ -32,7 +34,7 @@ export class FrameSocket {
   private chunks: Buffer[] = [];
   private chunkBytes = 0;
   private neededBytes = HEADER_BYTES;
-  private readonly unread: [type: number, body: Buffer][] = [];
+  private readonly unread = new Denque<[type: number, body: Buffer]>();
   private wake = (): void => {};
   private onFrame: OnFrame = (type, body) => {
     this.unread.push([type, body]);
@@ -95,7 +97,7 @@ export class FrameSocket {
   /** In place of `next`: all further frames go to `onFrame`, which may throw BadMessageError. */
   follow(onFrame: OnFrame): void {
     this.onFrame = onFrame;
-    for (const [type, body] of this.unread.splice(0)) this.deliver(type, body);
+    for (let left = this.unread.length; left > 0; left--) this.deliver(...this.unread.shift()!);
   }
 
   /** Tells the other side why it should close the connection. Closing it here could discard the text. */

@@ -4,6 +4,7 @@
  * Rounds keep their order. If they are long or the network is slow, they wait here and leave in pieces. All other messages overtake them,
  * so a round of a gigabyte causes no election.
  */
+import Denque from 'denque';
 import type { Append, Message, NodeId } from '../core/raft-types.ts';
 import { BadMessageError, decodeMessage, encodeMessage, regionOfMessage } from '../message-codec.ts';
 import { FRAME, type FrameSocket, MOST_FRAME_BYTES } from './frame-socket.ts';
@@ -51,7 +52,7 @@ export class PeerLink {
   readonly frames: FrameSocket;
   private readonly peer: NodeId;
   private readonly deliver: Deliver;
-  private readonly waiting: WaitingFrame[] = [];
+  private readonly waiting = new Denque<WaitingFrame>();
   private waitingBytes = 0;
   /** The long message that arrives. */
   private long: Buffer | null = null;
@@ -71,7 +72,7 @@ export class PeerLink {
     const { frames, waiting } = this;
     const hasRounds = message.kind === 'append' && message.rounds.length > 0;
     // a heartbeat must not name a round that it overtakes: the follower would ask for it again
-    if (message.kind === 'append' && !hasRounds && waiting.some((frame) => frame.region === region))
+    if (message.kind === 'append' && !hasRounds && waiting.toArray().some((frame) => frame.region === region))
       message = heartbeatOf(message);
     const parts = encodeMessage(region, message);
     let bytes = 0;

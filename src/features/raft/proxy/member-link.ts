@@ -1,10 +1,10 @@
 /** A connection to the client port of another member, for one client of this node. */
-import net from 'node:net';
+
+import type net from 'node:net';
 import type { Session } from '../../../engine/api/session.ts';
 import type { Timer } from '../../../env/host.ts';
 import { ReplyScanner } from '../../../resp/reply-scanner.ts';
-import { tlsLibrary } from '../../../server/net/tls-library.ts';
-import { readClientMaterial } from '../../../server/net/tls-material.ts';
+import { dial } from '../../../server/net/dial.ts';
 import { UnparsedInput } from '../../../server/net/unparsed-input.ts';
 import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
 import type { Member } from '../core/raft-types.ts';
@@ -59,7 +59,7 @@ export class MemberLink {
     this.input = new UnparsedInput(worker.inputs);
     this.timer = worker.host.after(HANDSHAKE_MS, () => this.end(BROKEN));
     try {
-      this.socket = this.dial();
+      this.socket = this.connect();
       this.send(frameOf([STEP, 'challenge']));
     } catch (error) {
       const refusal = `ERR This node cannot connect to the leader: ${(error as Error).message}`;
@@ -67,14 +67,10 @@ export class MemberLink {
     }
   }
 
-  private dial(): net.Socket {
+  private connect(): net.Socket {
     const { host, settings } = this.worker;
     const onread = { buffer: readBuffer, callback: host.guard((bytes: number) => this.onBytes(bytes), false) };
-    const address = { host: this.member.host, port: this.member.port, onread };
-    // as for replicas, the authority counts, not the name in the certificate
-    const socket: net.Socket = settings.flag('tls-cluster')
-      ? tlsLibrary().connect({ ...address, ...readClientMaterial(settings), checkServerIdentity: () => undefined })
-      : net.connect(address);
+    const socket = dial(settings, this.member.host, this.member.port, { tls: settings.flag('tls-cluster'), onread });
     const onBreak = host.guard(() => this.end(BROKEN), undefined);
     return socket.setNoDelay(true).setKeepAlive(true, KEEP_ALIVE_MS).on('error', onBreak).on('close', onBreak);
   }

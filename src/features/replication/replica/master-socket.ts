@@ -1,9 +1,8 @@
 /** One connection to the master, and the bytes that it has brought. */
-import net from 'node:net';
+
+import type net from 'node:net';
 import { COUNTER } from '../../../engine/stats/server-counters.ts';
-import { outgoingAddress } from '../../../server/net/outgoing-address.ts';
-import { tlsLibrary } from '../../../server/net/tls-library.ts';
-import { readClientMaterial } from '../../../server/net/tls-material.ts';
+import { dial } from '../../../server/net/dial.ts';
 import { UnparsedInput } from '../../../server/net/unparsed-input.ts';
 import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
 
@@ -47,7 +46,7 @@ export class MasterSocket {
       events.received();
       return true;
     }, false);
-    const socket = (this.socket = dial(worker, master, { buffer, callback }));
+    const socket = (this.socket = connectToMaster(worker, master, { buffer, callback }));
     this.input = new UnparsedInput(worker.inputs);
     const on = <T>(event: string, run: (value: T) => void): void =>
       void socket.on(
@@ -108,13 +107,10 @@ export class MasterSocket {
   }
 }
 
-function dial({ settings }: WorkerThread, master: string, onread: net.OnReadOpts): net.Socket {
+function connectToMaster({ settings }: WorkerThread, master: string, onread: net.OnReadOpts): net.Socket {
   const [host, port] = master.split(' ');
-  const address = { ...outgoingAddress(settings, host, Number(port)), onread };
   try {
-    if (!settings.flag('tls-replication')) return net.connect(address);
-    // as in Redis, the authority counts, not the name in the certificate
-    return tlsLibrary().connect({ ...address, ...readClientMaterial(settings), checkServerIdentity: () => undefined });
+    return dial(settings, host, Number(port), { tls: settings.flag('tls-replication'), onread });
   } catch (error) {
     throw new LinkError((error as Error).message);
   }

@@ -1,0 +1,35 @@
+/** Opens connections to other servers: for replicas, MIGRATE, the cluster bus, and the members of a Raft group. */
+import net from 'node:net';
+import type { SecureContext } from 'node:tls';
+import type { SettingsStore } from '../../config/settings-store.ts';
+import { tlsLibrary } from './tls-library.ts';
+import { readClientMaterial } from './tls-material.ts';
+
+export interface DialOptions {
+  /** True reads the certificates now. A context saves that for many connections. */
+  readonly tls: boolean | SecureContext;
+  readonly onread?: net.OnReadOpts;
+  /** Is called when the connection is open, and with TLS after the handshake. */
+  readonly onConnect?: () => void;
+}
+
+/**
+ * Connects from `bind-source-addr`, because the other side takes the source for this server's address unless one is announced. Throws if the
+ * port or the certificates are invalid; later errors are events of the socket.
+ */
+export function dial(
+  settings: SettingsStore,
+  host: string,
+  port: number,
+  { tls, onread, onConnect }: DialOptions,
+): net.Socket {
+  const source = settings.text('bind-source-addr');
+  const family = net.isIP(source);
+  // The setting takes any text, for which `connect` would throw.
+  const fits = family !== 0 && (net.isIP(host) || family) === family;
+  const address = { host, port, onread, ...(fits && { localAddress: source, family }) };
+  if (tls === false) return net.connect(address, onConnect);
+  const material = tls === true ? readClientMaterial(settings) : { secureContext: tls };
+  // As in Redis, the authority counts, not the name in the certificate.
+  return tlsLibrary().connect({ ...address, ...material, checkServerIdentity: () => undefined }, onConnect);
+}
