@@ -65,7 +65,7 @@ function withoutOtherThread(entry: string): Plugin {
 }
 
 export interface BuiltFile {
-  /** From the bundle's folder, with `/`. */
+  /** From the bundle's directory, with `/`. */
   readonly name: string;
   readonly text: string;
 }
@@ -113,7 +113,12 @@ async function bundleEntries(entries: readonly string[]): Promise<BuiltFile[]> {
 
 function groupsOf(entry: string) {
   const test = ALWAYS_LOADED[entry];
-  return test === undefined ? [] : [{ name: 'early', test: EARLY, priority: 1 }, { name: 'core', test }];
+  return test === undefined
+    ? []
+    : [
+        { name: 'early', test: EARLY, priority: 1 },
+        { name: 'core', test },
+      ];
 }
 
 /** What programs import. It lies as deep as the modules that start threads. */
@@ -152,22 +157,22 @@ async function singleFile(entry: string, format: 'cjs' | 'esm', external: (strin
   return output.map((part) => (part.type === 'chunk' ? part.code : String(part.source)));
 }
 
-/** Writes files into a folder that does not exist yet. */
-export function writeBundle(folder: string, files: readonly BuiltFile[]): void {
+/** Writes files into a directory that does not exist yet. */
+export function writeBundle(directory: string, files: readonly BuiltFile[]): void {
   for (const { name, text } of files) {
-    const path = join(folder, name);
+    const path = join(directory, name);
     mkdirSync(dirname(path), { recursive: true });
     writeFileSync(path, text);
   }
 }
 
 /** Nothing of an earlier build stays, and a build that fails leaves that one alone. */
-async function build(folder: string): Promise<void> {
+async function build(directory: string): Promise<void> {
   const files = [...(await bundle()), ...(await bundleForPrograms())];
-  const making = `${folder}.${process.pid}`;
+  const making = `${directory}.${process.pid}`;
   writeBundle(making, files);
-  rmSync(folder, { recursive: true, force: true });
-  renameSync(making, folder);
+  rmSync(directory, { recursive: true, force: true });
+  renameSync(making, directory);
 }
 
 if (import.meta.main) await build(join(PROJECT, 'dist'));

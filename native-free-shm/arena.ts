@@ -305,12 +305,12 @@ export class Arena {
     return (this.table[(handle >>> 8) << 2] & KIND) === RUN && this.pinned.pins(handle) !== 0;
   }
 
-  /** Frees orphans without pins, checking at most `most`; true: some were freed. Does not count as a change. */
-  freeOrphans(most: number = ALL_ORPHANS): boolean {
+  /** Frees orphans without pins, checking at most `max`; true: some were freed. Does not count as a change. */
+  freeOrphans(max: number = ALL_ORPHANS): boolean {
     if (this.ctl[CTL_ORPHANS] === 0) return false;
     const mutations = this.mutations;
     let freed = false;
-    for (let handle = this.pinned.firstUnpinned(most); handle !== 0; handle = this.pinned.firstUnpinned(most)) {
+    for (let handle = this.pinned.firstUnpinned(max); handle !== 0; handle = this.pinned.firstUnpinned(max)) {
       this.pinned.removeOrphan(handle);
       this.freeRun(handle, this.table[(handle >>> 8) << 2]);
       freed = true;

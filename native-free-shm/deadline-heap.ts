@@ -215,19 +215,19 @@ export class DeadlineHeap {
       const first = position * 4 + 1;
       if (first >= count) break;
       const end = Math.min(first + 4, count);
-      let least = deadline;
+      let min = deadline;
       let leastAt = position;
       let leastEntry = 0;
       for (let child = first; child < end; child++) {
         this.goTo(r, at, child);
-        if (this.deadlines[this.deadlineAt] >= least) continue;
-        least = this.deadlines[this.deadlineAt];
+        if (this.deadlines[this.deadlineAt] >= min) continue;
+        min = this.deadlines[this.deadlineAt];
         leastAt = child;
         leastEntry = this.handles[this.handleAt];
       }
       if (leastAt === position) break;
       this.goTo(r, at, position);
-      this.put(position, least, leastEntry);
+      this.put(position, min, leastEntry);
       position = leastAt;
     }
     this.goTo(r, at, position);

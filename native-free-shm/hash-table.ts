@@ -345,15 +345,15 @@ export class HashTable {
   }
 
   /**
-   * Fills `into` with up to `most` entries of a random bucket and, if it has fewer, of the next ones. Returns their number, at least 1 unless the
+   * Fills `into` with up to `max` entries of a random bucket and, if it has fewer, of the next ones. Returns their number, at least 1 unless the
    * table is empty. Much cheaper than `randomEntry` for each, because every bucket is a cache miss.
    */
-  sampleEntries(root: number, random: number, into: Int32Array, most: number): number {
+  sampleEntries(root: number, random: number, into: Int32Array, max: number): number {
     const r = this.segments[root >>> 26];
     const at = (root & OFFSET_MASK) << 2;
     const { chains } = this;
     const buckets = this.buckets(r, at);
-    const wanted = Math.min(most, r[at + COUNT]);
+    const wanted = Math.min(max, r[at + COUNT]);
     const mask = r[at + MASK];
     // the bucket of a random hash: those that are not divided yet have twice as many entries, and get twice the chance
     let bucket = random & mask;

@@ -1,5 +1,5 @@
 /**
- * Writes docs/internals/memory-layout.md from the offset tables in this folder: `npx node native-free-shm/layout-doc.ts > docs/internals/memory-layout.md`. layout-doc.test.ts compares
+ * Writes docs/internals/memory-layout.md from the offset tables in this directory: `npx node native-free-shm/layout-doc.ts > docs/internals/memory-layout.md`. layout-doc.test.ts compares
  * the file with this output.
  */
 import { Arena, createArenaMemory } from './arena.ts';
@@ -46,14 +46,14 @@ function sizeClassTable(): string {
 }
 
 /** Index bytes per key over one level of growth. */
-function indexBudget(): { mean: number; most: number } {
+function indexBudget(): { mean: number; max: number } {
   const arena = new Arena(createArenaMemory(2 ** 28));
   const hashTable = new HashTable(arena, 16, 28);
   const hash = new HalfSipHash(1, 2);
   const root = hashTable.create();
   const key = Buffer.alloc(4);
   let sum = 0;
-  let most = 0;
+  let max = 0;
   for (let count = 1; count <= 2 * LEVEL_START; count++) {
     key.writeInt32LE(count);
     const entry = arena.allocate(ENTRY_HEADER_BYTES);
@@ -63,9 +63,9 @@ function indexBudget(): { mean: number; most: number } {
     if (count <= LEVEL_START) continue;
     const bytes = hashTable.bytes(root) / count;
     sum += bytes;
-    most = Math.max(most, bytes);
+    max = Math.max(max, bytes);
   }
-  return { mean: sum / LEVEL_START, most };
+  return { mean: sum / LEVEL_START, max };
 }
 
 function budgetTable(): string {
@@ -75,11 +75,11 @@ function budgetTable(): string {
     const block = arena.blockBytes(arena.allocate(ENTRY_HEADER_BYTES + KEY_BYTES + valueBytes));
     const withDeadline = arena.blockBytes(arena.allocate(ENTRY_HEADER_BYTES_WITH_DEADLINE + KEY_BYTES + valueBytes));
     const all = (index.mean + block).toFixed(1);
-    const most = (index.most + block).toFixed(1);
-    return `| ${valueBytes} | ${block} | ${all} | ${most} | ${withDeadline} | ${(index.mean + withDeadline + HEAP_NODE_BYTES).toFixed(1)} |`;
+    const max = (index.max + block).toFixed(1);
+    return `| ${valueBytes} | ${block} | ${all} | ${max} | ${withDeadline} | ${(index.mean + withDeadline + HEAP_NODE_BYTES).toFixed(1)} |`;
   });
   return [
-    `Index per key: ${index.mean.toFixed(2)} bytes on average while the table grows, ${index.most.toFixed(2)} at most (measured`,
+    `Index per key: ${index.mean.toFixed(2)} bytes on average while the table grows, ${index.max.toFixed(2)} at most (measured`,
     'with tables of more than a few thousand keys).',
     '',
     `| value bytes, ${KEY_BYTES}-byte key | entry block | total, mean | total, max | block with deadline | total with deadline, mean |`,

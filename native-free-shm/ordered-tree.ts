@@ -499,9 +499,9 @@ export class OrderedTree extends TreeNodes {
       const parent = pathNode[depth - 1];
       const index = pathAt[depth - 1];
       const isLeaf = depth === r[rootAt + HEIGHT];
-      const most = isLeaf ? LEAF_MERGE : INNER_MERGE;
-      if (index > 0 && this.filledBoth(parent, index - 1) <= most) this.merge(r, rootAt, parent, index - 1, isLeaf);
-      else if (this.filledBoth(parent, index) <= most) this.merge(r, rootAt, parent, index, isLeaf);
+      const max = isLeaf ? LEAF_MERGE : INNER_MERGE;
+      if (index > 0 && this.filledBoth(parent, index - 1) <= max) this.merge(r, rootAt, parent, index - 1, isLeaf);
+      else if (this.filledBoth(parent, index) <= max) this.merge(r, rootAt, parent, index, isLeaf);
       else break;
     }
     while (r[rootAt + HEIGHT] > 0) {

@@ -210,29 +210,29 @@ export class PagePool {
     if (this.table[longest << 2] >>> LENGTH_SHIFT >= pagesInOneRun(bytes)) return true;
     const slotsNeeded = CLASS_COUNT + Math.ceil(bytes / (MAX_SMALL_BYTES + 1));
     const slotsSuffice = this.ctl[CTL_FREE_SLOTS] > slotsNeeded;
-    const most = Math.ceil(Math.min(bytes, largestBytes) / PAGE_BYTES);
-    if (most <= SLAB_PAGES && slotsSuffice) return true;
-    return this.servesLongRuns(bytes, Math.max(most, SLAB_PAGES), slotsSuffice);
+    const max = Math.ceil(Math.min(bytes, largestBytes) / PAGE_BYTES);
+    if (max <= SLAB_PAGES && slotsSuffice) return true;
+    return this.servesLongRuns(bytes, Math.max(max, SLAB_PAGES), slotsSuffice);
   }
 
   /**
    * Suppose that a request of p pages fails. Then no free run has p pages left, so the pages handed out before are at least G(p) = sum over
    * the runs of (length - p + 1). They cannot exceed what `bytes` without these p pages may take. So no request fails if G(p) exceeds that
-   * for every p up to `most`. This is checked per bin, with the smaller G and the greater need of each. `slotsSuffice` already covers
+   * for every p up to `max`. This is checked per bin, with the smaller G and the greater need of each. `slotsSuffice` already covers
    * requests of up to 16 pages: each takes at most one 16-page slot, each longer one at most ceil(p / 16).
    */
-  private servesLongRuns(bytes: number, most: number, slotsSuffice: boolean): boolean {
+  private servesLongRuns(bytes: number, max: number, slotsSuffice: boolean): boolean {
     const ctl = this.ctl;
     let runs = 0;
     let pages = 0;
     for (let bin = BINS - 1; bin >= SLAB_BIN; bin--) {
       // low < p <= high: only the runs of higher bins count; p = low: the runs of this bin as well
       const low = BIN_LOWEST[bin];
-      const high = Math.min(BIN_LOWEST[bin + 1] - 1, most);
+      const high = Math.min(BIN_LOWEST[bin + 1] - 1, max);
       if (high > low && pages - runs * (high - 1) <= need(bytes, low + 1)) return false;
       runs += ctl[CTL_BIN_RUNS + bin];
       pages += ctl[CTL_BIN_PAGES + bin];
-      const covered = low > most || (bin === SLAB_BIN && slotsSuffice);
+      const covered = low > max || (bin === SLAB_BIN && slotsSuffice);
       if (!covered && pages - runs * (low - 1) <= need(bytes, low)) return false;
     }
     return true;

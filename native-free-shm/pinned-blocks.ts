@@ -61,11 +61,11 @@ export class PinnedBlocks {
     else throw new Error(`arena: block ${handle} is not an orphan`);
   }
 
-  /** The first orphan without pins among the first `most`, 0 = none. */
-  firstUnpinned(most: number): number {
+  /** The first orphan without pins among the first `max`, 0 = none. */
+  firstUnpinned(max: number): number {
     const { ctl, table } = this;
     let checked = 0;
-    for (let page = ctl[CTL_ORPHANS]; page !== 0 && checked < most; page = table[(page << 2) + PAGE_NEXT]) {
+    for (let page = ctl[CTL_ORPHANS]; page !== 0 && checked < max; page = table[(page << 2) + PAGE_NEXT]) {
       if (this.pins(page << 8) === 0) return page << 8;
       checked++;
     }

@@ -14,7 +14,7 @@
  */
 
 /** Smaller ones are cleared in no time. */
-const LEAST_BYTES = 100 * 1024;
+const MIN_BYTES = 100 * 1024;
 
 let givesBack = false;
 
@@ -32,7 +32,7 @@ export function sharedBytes(bytes: number): SharedArrayBuffer {
  * cost 2 MiB.
  */
 export function sparseBytes(bytes: number): SharedArrayBuffer {
-  if (bytes < LEAST_BYTES) return new SharedArrayBuffer(bytes);
+  if (bytes < MIN_BYTES) return new SharedArrayBuffer(bytes);
   return new SharedArrayBuffer(bytes, { maxByteLength: bytes });
 }
 

@@ -49,8 +49,8 @@ export const WORST_INFLATION = worstInflation();
 function worstInflation(): number {
   let worst = (5 * PAGE_BYTES) / (MAX_SMALL_BYTES + 1);
   for (let i = 0; i < CLASS_COUNT; i++) {
-    const least = i === 0 ? GRANULE_BYTES : CLASS_BYTES[i - 1] + 1;
-    worst = Math.max(worst, SLAB_BYTES / CLASS_BLOCKS[i] / least);
+    const min = i === 0 ? GRANULE_BYTES : CLASS_BYTES[i - 1] + 1;
+    worst = Math.max(worst, SLAB_BYTES / CLASS_BLOCKS[i] / min);
   }
   return worst;
 }

@@ -4,7 +4,7 @@ import { informationWanted } from '../src/config/settings-parser.ts';
 import { favourInlining } from '../src/env/compiler.ts';
 import { processHost } from '../src/env/host.ts';
 import { startWorkerThread } from '../src/server/threads/supervisor.ts';
-import { mostWorkers, wantedWorkers } from '../src/server/threads/worker-count.ts';
+import { maxWorkers, wantedWorkers } from '../src/server/threads/worker-count.ts';
 
 /** Returns when the server accepts connections; ends the process if it cannot start. */
 export async function startServer(args: readonly string[]): Promise<void> {
@@ -17,10 +17,12 @@ export async function startServer(args: readonly string[]): Promise<void> {
   const start = prepareStart(args, FEATURES.commands);
   if (start === null) return;
   const setting = start.values.get('workers') as number;
-  const length = wantedWorkers(setting, mostWorkers(start.values.get('max-workers') as number, setting));
+  const length = wantedWorkers(setting, maxWorkers(start.values.get('max-workers') as number, setting));
   const workers = Array.from({ length }, (_, worker) => first[worker] ?? startWorkerThread(worker));
   // With other flags, V8 rejects the compiled code of Node's own modules. So they change after the workers have loaded, and before the data.
-  void Promise.all(workers.map((worker) => new Promise((resolve) => worker.once('message', resolve)))).then(favourInlining);
+  void Promise.all(workers.map((worker) => new Promise((resolve) => worker.once('message', resolve)))).then(
+    favourInlining,
+  );
   const [{ Acceptor }, { prepareFeatures }] = await Promise.all([
     import('../src/server/main/acceptor.ts'),
     import('../src/server/main/feature.ts'),

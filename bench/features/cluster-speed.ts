@@ -9,11 +9,11 @@ import { tagOfSlot } from '../../test/e2e/cluster/routing-client.ts';
 import { TestCluster } from '../../test/e2e/cluster/test-cluster.ts';
 import { referenceServer, type ServerCommand, STOCK } from '../../test/support/server-command.ts';
 import { ServerGroup } from '../../test/support/server-process.ts';
-import { PATIENCE_MS, pauseFor, waitUntil } from '../../test/support/wait-until.ts';
+import { pauseFor, TIMEOUT_MS, waitUntil } from '../../test/support/wait-until.ts';
 import { redirectCheckTable } from '../micro/redirect-check.ts';
 import { compareInPairs } from '../support/paired-runs.ts';
 import { bundledSkein, conditions, Printout } from '../support/run-options.ts';
-import { alternate, type Figures, figureTable } from '../support/taking-turns.ts';
+import { alternate, figureTable, type Stats } from '../support/taking-turns.ts';
 
 const NODE_TIMEOUT_MS = 2000;
 const KEY = tagOfSlot(0);
@@ -53,11 +53,11 @@ async function measureCommands(pairs: number): Promise<void> {
 async function takeOver(replica: ClusterNode, cause: () => Promise<unknown>): Promise<number> {
   const began = performance.now();
   await cause();
-  await waitUntil('a write', async () => (await replica.call('SET', KEY, 1)) === 'OK', PATIENCE_MS, 2);
+  await waitUntil('a write', async () => (await replica.call('SET', KEY, 1)) === 'OK', TIMEOUT_MS, 2);
   return performance.now() - began;
 }
 
-async function failOverTwice({ command }: { command: ServerCommand }): Promise<Figures> {
+async function failOverTwice({ command }: { command: ServerCommand }): Promise<Stats> {
   const options = { 'cluster-node-timeout': NODE_TIMEOUT_MS };
   const cluster = await TestCluster.start(servers, {
     masters: [command, command, command],

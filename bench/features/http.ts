@@ -11,7 +11,7 @@ import { cpus, loadavg, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs, promisify } from 'node:util';
 import { median } from '../../src/tools/tune/rounds.ts';
-import { isInstalled, PROJECT_FOLDER, SKEIN, STOCK } from '../../test/support/server-command.ts';
+import { isInstalled, PROJECT_DIRECTORY, SKEIN, STOCK } from '../../test/support/server-command.ts';
 import { freePort, ServerGroup } from '../../test/support/server-process.ts';
 import { waitUntil } from '../../test/support/wait-until.ts';
 
@@ -53,7 +53,7 @@ const LOADS: readonly Load[] = [
   { name: `pipeline of ${BATCH} GET`, path: '/pipeline', body: JSON.stringify(Array(BATCH).fill(['GET', 'key'])) },
 ];
 
-const folder = mkdtempSync(join(tmpdir(), 'skein-http-'));
+const directory = mkdtempSync(join(tmpdir(), 'skein-http-'));
 const servers = new ServerGroup();
 const children: ChildProcess[] = [];
 const HEADERS = { Authorization: 'Bearer x', 'Content-Type': 'application/json' };
@@ -78,8 +78,14 @@ async function startWebdis(): Promise<Contender> {
   const redis = await servers.start({ command: STOCK });
   await (await redis.connect()).must('SET', 'key', 'x'.repeat(KEY_BYTES));
   const port = await freePort();
-  const file = join(folder, 'webdis.json');
-  const own = { http_host: '127.0.0.1', http_port: port, threads: 1, daemonize: false, logfile: join(folder, 'log') };
+  const file = join(directory, 'webdis.json');
+  const own = {
+    http_host: '127.0.0.1',
+    http_port: port,
+    threads: 1,
+    daemonize: false,
+    logfile: join(directory, 'log'),
+  };
   writeFileSync(file, JSON.stringify({ redis_host: '127.0.0.1', redis_port: redis.port, ...own, verbosity: 0 }));
   const child = spawn(WEBDIS, [file]);
   children.push(child);
@@ -102,12 +108,12 @@ function cpuTicks({ pids }: Contender): number {
 
 async function measure(contender: Contender, { path, body }: Load): Promise<Sample> {
   const headers = Object.entries(HEADERS).flatMap(([name, value]) => ['-H', `${name}=${value}`]);
-  const file = join(folder, 'body');
+  const file = join(directory, 'body');
   writeFileSync(file, body ?? '');
   // as an argument, brackets would have a meaning
   const sent = body === undefined ? [] : ['-m', 'POST', '-i', file];
   const load = ['-c', values.clients, '-d', values.seconds, '--json', ...headers, ...sent];
-  const program = join(PROJECT_FOLDER, 'node_modules/autocannon/autocannon.js');
+  const program = join(PROJECT_DIRECTORY, 'node_modules/autocannon/autocannon.js');
   const before = cpuTicks(contender);
   const { stdout } = await promisify(execFile)(process.execPath, [
     program,
@@ -174,5 +180,5 @@ try {
 } finally {
   for (const child of children) child.kill('SIGKILL');
   await servers.removeAll();
-  rmSync(folder, { recursive: true, force: true });
+  rmSync(directory, { recursive: true, force: true });
 }

@@ -10,7 +10,7 @@ import { type ServerCommand, STOCK } from '../../test/support/server-command.ts'
 import { ServerGroup } from '../../test/support/server-process.ts';
 import { pauseFor } from '../../test/support/wait-until.ts';
 import { bundledSkein, conditions, Printout } from '../support/run-options.ts';
-import { alternate, type Figures, figureTable } from '../support/taking-turns.ts';
+import { alternate, figureTable, type Stats } from '../support/taking-turns.ts';
 
 const { values, positionals } = parseArgs({
   allowPositionals: true,
@@ -35,7 +35,7 @@ async function waitForReplica(master: RespClient): Promise<void> {
   await master.must('WAIT', 1, 0);
 }
 
-async function move(kind: Kind, command: ServerCommand, servers: ServerGroup): Promise<Figures> {
+async function move(kind: Kind, command: ServerCommand, servers: ServerGroup): Promise<Stats> {
   const start = { command, options: OPTIONS, skeinOptions: { workers: 1, shards: 1 } };
   const [from, to, copy] = [await servers.start(start), await servers.start(start), await servers.start(start)];
   const [mover, waiter, ...readers] = await Promise.all([from, to, from, to, copy].map((server) => server.connect()));

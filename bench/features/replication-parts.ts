@@ -10,7 +10,7 @@ import { type Load, measure } from '../support/compare-measure.ts';
 import { cpuMicros, infoNumber } from '../support/compare-servers.ts';
 import { loadKeys } from '../support/load-keys.ts';
 import { Probe, percentile } from '../support/reply-times.ts';
-import { alternate, type Columns, type Figures, figureTable } from '../support/taking-turns.ts';
+import { alternate, type Columns, figureTable, type Stats } from '../support/taking-turns.ts';
 
 export interface Plan {
   readonly rounds: number;
@@ -32,7 +32,7 @@ const KINDS = [
 ];
 /** At -P 1 a command costs several times as much, so fewer are sent. */
 const UNPIPELINED_SHARE = 0.1;
-const PATIENCE_MS = 120_000;
+const TIMEOUT_MS = 120_000;
 
 function start(plan: Plan, command: ServerCommand, more: Options = {}): Promise<ServerProcess> {
   const options = {
@@ -53,7 +53,7 @@ function startReplica(plan: Plan, command: ServerCommand, master: ServerProcess)
 async function catchUp(master: ServerProcess, replicas = 1): Promise<void> {
   const client = await master.connect();
   await client.must('SET', 'last', 'write');
-  const count = await client.must('WAIT', replicas, PATIENCE_MS);
+  const count = await client.must('WAIT', replicas, TIMEOUT_MS);
   client.close();
   if (count !== replicas) throw new Error(`${count} of ${replicas} replicas have caught up`);
 }
@@ -79,7 +79,7 @@ const MASTER_COLUMNS: Columns = [
   ['CPU × alone', 2],
 ];
 
-async function masterRound(alone: ServerProcess, master: ServerProcess, load: Load): Promise<Figures> {
+async function masterRound(alone: ServerProcess, master: ServerProcess, load: Load): Promise<Stats> {
   const single = await measure({ name: 'the server without a replica', process: alone }, load);
   const before = cpuMicros(master.pid);
   const { perSecond } = await measure({ name: 'the master', process: master }, load);
@@ -125,7 +125,7 @@ const APPLY_COLUMNS: Columns = [
   ['CPU µs', 2],
 ];
 
-async function applyRound(master: ServerProcess, replica: ServerProcess, load: Load): Promise<Figures> {
+async function applyRound(master: ServerProcess, replica: ServerProcess, load: Load): Promise<Stats> {
   replica.signal('SIGSTOP');
   await measure({ name: 'the master', process: master }, load);
   const before = cpuMicros(replica.pid);
@@ -163,7 +163,7 @@ const SYNC_COLUMNS: Columns = [
   ['replica longest ms', 1],
 ];
 
-async function syncRound(plan: Plan, command: ServerCommand, master: ServerProcess): Promise<Figures> {
+async function syncRound(plan: Plan, command: ServerCommand, master: ServerProcess): Promise<Stats> {
   const replica = await start(plan, command, { 'repl-diskless-load': 'swapdb' });
   const admin = await replica.connect();
   const key = (turn: number) => `key:${String((turn * 7919) % plan.keys).padStart(12, '0')}`;
@@ -176,7 +176,7 @@ async function syncRound(plan: Plan, command: ServerCommand, master: ServerProce
   const cpu = () => cpuMicros(master.pid, true) + cpuMicros(replica.pid);
   const [began, before] = [performance.now(), cpu()];
   await admin.must('REPLICAOF', '127.0.0.1', master.port);
-  await waitUntil('the link is up', isUp, PATIENCE_MS, 20);
+  await waitUntil('the link is up', isUp, TIMEOUT_MS, 20);
   const seconds = (performance.now() - began) / 1000;
   await Promise.all([writes.stop(), reads.stop()]);
   if ((await admin.must('DBSIZE')) !== plan.keys) throw new Error('the replica lacks keys');
@@ -214,7 +214,7 @@ const RESYNC_COLUMNS: Columns = [
   ['replica longest ms', 1],
 ];
 
-async function resyncRound(plan: Plan, master: ServerProcess, replica: ServerProcess): Promise<Figures> {
+async function resyncRound(plan: Plan, master: ServerProcess, replica: ServerProcess): Promise<Stats> {
   await waitUntil('the journal is written', async () => (await infoNumber(replica, 'aof_rewrite_in_progress')) === 0);
   const reads = new Probe(await replica.connect(), (turn) => [
     'GET',
@@ -266,7 +266,7 @@ async function listen(sentinels: Sentinels, event: string): Promise<{ times: Pro
   return { times: clients.map((client) => client.nextReply().then(() => performance.now())) };
 }
 
-async function sentinelRound(plan: Plan, command: ServerCommand): Promise<Figures> {
+async function sentinelRound(plan: Plan, command: ServerCommand): Promise<Stats> {
   const master = await start(plan, command);
   await Promise.all([startReplica(plan, command, master), startReplica(plan, command, master)]);
   await catchUp(master, 2);
@@ -274,8 +274,8 @@ async function sentinelRound(plan: Plan, command: ServerCommand): Promise<Figure
   const [downs, switches] = [await listen(sentinels, '+sdown'), await listen(sentinels, '+switch-master')];
   const killed = performance.now();
   await master.kill();
-  const down = await within('+sdown', Promise.race(downs.times), PATIENCE_MS);
-  const switched = Math.max(...(await within('+switch-master', Promise.all(switches.times), PATIENCE_MS)));
+  const down = await within('+sdown', Promise.race(downs.times), TIMEOUT_MS);
+  const switched = Math.max(...(await within('+switch-master', Promise.all(switches.times), TIMEOUT_MS)));
   await (await RespClient.connect(await sentinels.masterPort())).must('SET', 'after', 'failover');
   await plan.servers.removeAll();
   return {

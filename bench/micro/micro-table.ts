@@ -40,13 +40,13 @@ function report(name: string, ns: number, note = ''): void {
 
 /** Best time per operation of several rounds. */
 function best(name: string, operations: number, run: () => number, note = ''): void {
-  let least = Number.POSITIVE_INFINITY;
+  let min = Number.POSITIVE_INFINITY;
   for (let round = 0; round < ROUNDS; round++) {
     const start = performance.now();
     sink += run();
-    least = Math.min(least, performance.now() - start);
+    min = Math.min(min, performance.now() - start);
   }
-  report(name, (least / operations) * 1e6, note);
+  report(name, (min / operations) * 1e6, note);
 }
 
 function newEntry(i: number): number {

@@ -28,7 +28,7 @@ export interface PublishPlan {
   readonly messages: number;
 }
 
-export interface LoadFigures {
+export interface LoadStats {
   readonly seconds: number;
   /** Time until the last reply to the publisher. */
   readonly publisherSeconds: number;
@@ -40,7 +40,7 @@ export interface LoadFigures {
 type Plan = UnitPlan | PublishPlan;
 
 /** Runs a plan in a new thread. */
-export function runLoad(plan: Plan): Promise<LoadFigures> {
+export function runLoad(plan: Plan): Promise<LoadStats> {
   const worker = new Worker(new URL(import.meta.url), { workerData: plan });
   return new Promise((resolve, reject) => worker.once('message', resolve).once('error', reject));
 }
@@ -70,7 +70,7 @@ function quantile(sorted: Float64Array, part: number): number {
   return sorted.length === 0 ? 0 : sorted[Math.min(sorted.length - 1, Math.floor(sorted.length * part))];
 }
 
-function figures(seconds: number, publisherSeconds: number, times: readonly number[]): LoadFigures {
+function stats(seconds: number, publisherSeconds: number, times: readonly number[]): LoadStats {
   const sorted = Float64Array.from(times).sort();
   return { seconds, publisherSeconds, p50Ms: quantile(sorted, 0.5), p99Ms: quantile(sorted, 0.99) };
 }
@@ -108,7 +108,7 @@ async function unitClient(plan: UnitPlan, take: () => Buffer | null, times: numb
   socket.destroy();
 }
 
-async function runUnits(plan: UnitPlan): Promise<LoadFigures> {
+async function runUnits(plan: UnitPlan): Promise<LoadStats> {
   const { pipeline, requests } = plan;
   const batches = requests.map((_, at) =>
     Buffer.from(Array.from({ length: pipeline }, (__, i) => requests[(at * pipeline + i) % requests.length]).join('')),
@@ -119,7 +119,7 @@ async function runUnits(plan: UnitPlan): Promise<LoadFigures> {
   const began = performance.now();
   await Promise.all(Array.from({ length: plan.clients }, () => unitClient(plan, take, times)));
   const seconds = (performance.now() - began) / 1000;
-  return figures(seconds, seconds, times);
+  return stats(seconds, seconds, times);
 }
 
 // ---- publish
@@ -220,7 +220,7 @@ async function publishAll(plan: PublishPlan): Promise<void> {
   socket.destroy();
 }
 
-async function runPublish(plan: PublishPlan): Promise<LoadFigures> {
+async function runPublish(plan: PublishPlan): Promise<LoadStats> {
   const subscribers = new Subscribers(plan);
   await subscribers.subscribe();
   const began = performance.now();
@@ -231,7 +231,7 @@ async function runPublish(plan: PublishPlan): Promise<LoadFigures> {
   await Promise.all([published, subscribers.all.promise]);
   const seconds = (performance.now() - began) / 1000;
   subscribers.close();
-  return figures(seconds, publisherSeconds, subscribers.times);
+  return stats(seconds, publisherSeconds, subscribers.times);
 }
 
 if (!isMainThread && workerData !== null && typeof workerData === 'object' && 'kind' in workerData) {

@@ -12,7 +12,7 @@ import { SKEIN } from '../../test/support/server-command.ts';
 import { type Load, measure, type Sample } from '../support/compare-measure.ts';
 import { type Cell, writeReport } from '../support/compare-report.ts';
 import { type Contender, cpuMicros, startContenders, stopContenders } from '../support/compare-servers.ts';
-import { type LoadFigures, runLoad, type UnitPlan } from './atomic-load.ts';
+import { type LoadStats, runLoad, type UnitPlan } from './atomic-load.ts';
 import { handOver } from './hand-over.ts';
 
 const PARTS = ['scripts', 'multi', 'blocking', 'publish'] as const;
@@ -40,8 +40,8 @@ const MULTI_SIZE = 10;
 /** At -P 1 a command costs several times as much, so fewer are sent. */
 const UNPIPELINED_SHARE = 0.25;
 /** Fewer messages give no useful figure; more take too long with one subscriber. */
-const LEAST_MESSAGES = 200;
-const MOST_MESSAGES = 50_000;
+const MIN_MESSAGES = 200;
+const MAX_MESSAGES = 50_000;
 const PUBLISH_PIPELINE = 16;
 const SCRIPT = `redis.call('SET', KEYS[1], ARGV[1]) redis.call('EXPIRE', KEYS[1], 1000) return redis.call('GET', KEYS[1])`;
 
@@ -128,7 +128,7 @@ function multiTask(plan: Plan, pipeline: number, oneSlot: boolean): Task {
   };
 }
 
-function sampleOf(perSecond: number, { p50Ms, p99Ms }: LoadFigures, cpu: number): Sample {
+function sampleOf(perSecond: number, { p50Ms, p99Ms }: LoadStats, cpu: number): Sample {
   return { perSecond, p50Ms, p99Ms, cpuMicros: cpu };
 }
 
@@ -153,7 +153,7 @@ function blockingTask(plan: Plan): Task {
 /** One publisher: messages sent and messages received per second. */
 function publishTask(plan: Plan, subscribers: number): Task {
   const wanted = Math.round(plan.deliveries / subscribers);
-  const messages = Math.min(MOST_MESSAGES, Math.max(LEAST_MESSAGES, wanted));
+  const messages = Math.min(MAX_MESSAGES, Math.max(MIN_MESSAGES, wanted));
   return {
     part: 'publish',
     loads: [

@@ -15,7 +15,7 @@ import { handOver } from './hand-over.ts';
 const PIPELINED = 25_000;
 const WAITED_KEYS = 1000;
 /** Room for the waiting clients and a few others. */
-const MOST_CLIENTS = 10_200;
+const MAX_CLIENTS = 10_200;
 
 interface Cost {
   readonly perSecond: number;
@@ -106,7 +106,7 @@ async function main(): Promise<void> {
     },
   });
   const numbers = (list: string) => list.split(',').map(Number);
-  const contenders = await startContenders(SKEIN, numbers(values.workers), 'off', {}, { maxclients: MOST_CLIENTS });
+  const contenders = await startContenders(SKEIN, numbers(values.workers), 'off', {}, { maxclients: MAX_CLIENTS });
   try {
     await latency(contenders, Number(values.rounds), Number(values.pushes));
     await cost(contenders, Number(values.rounds), numbers(values.waiters));

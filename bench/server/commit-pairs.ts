@@ -8,7 +8,7 @@ import { mkdtempSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
-import { PROJECT_FOLDER, SKEIN_FROM_SOURCE } from '../../test/support/server-command.ts';
+import { PROJECT_DIRECTORY, SKEIN_FROM_SOURCE } from '../../test/support/server-command.ts';
 import type { ServerGroup, ServerProcess } from '../../test/support/server-process.ts';
 import { compareInPairs } from '../support/paired-runs.ts';
 
@@ -24,28 +24,28 @@ const { values, positionals } = parseArgs({
 if (positionals.length !== 1) throw new Error('name the commit to compare with');
 const [commit] = positionals;
 
-function unpack(folder: string): void {
-  const archive = join(folder, 'commit.tar');
-  execFileSync('git', ['archive', '--output', archive, commit], { cwd: PROJECT_FOLDER });
-  execFileSync('tar', ['-xf', archive], { cwd: folder });
-  symlinkSync(join(PROJECT_FOLDER, 'node_modules'), join(folder, 'node_modules'));
+function unpack(directory: string): void {
+  const archive = join(directory, 'commit.tar');
+  execFileSync('git', ['archive', '--output', archive, commit], { cwd: PROJECT_DIRECTORY });
+  execFileSync('tar', ['-xf', archive], { cwd: directory });
+  symlinkSync(join(PROJECT_DIRECTORY, 'node_modules'), join(directory, 'node_modules'));
 }
 
-function startFrom(folder: string, servers: ServerGroup): Promise<ServerProcess> {
-  const command = { ...SKEIN_FROM_SOURCE, args: [join(folder, 'src/main.ts')] };
+function startFrom(directory: string, servers: ServerGroup): Promise<ServerProcess> {
+  const command = { ...SKEIN_FROM_SOURCE, args: [join(directory, 'src/main.ts')] };
   return servers.start({ command, skeinOptions: { workers: values.workers } });
 }
 
-const folder = mkdtempSync(join(tmpdir(), 'skein-commit-'));
+const directory = mkdtempSync(join(tmpdir(), 'skein-commit-'));
 try {
-  unpack(folder);
+  unpack(directory);
   const table = await compareInPairs({
     pairs: Number(values.pairs),
     requests: Number(values.requests),
-    startBase: (servers) => startFrom(folder, servers),
-    startOther: (servers) => startFrom(PROJECT_FOLDER, servers),
+    startBase: (servers) => startFrom(directory, servers),
+    startOther: (servers) => startFrom(PROJECT_DIRECTORY, servers),
   });
   console.log(`This tree ÷ ${commit}: median (quartiles) of ${values.pairs} pairs\n\n${table}`);
 } finally {
-  rmSync(folder, { recursive: true });
+  rmSync(directory, { recursive: true });
 }

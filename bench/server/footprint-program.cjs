@@ -15,15 +15,15 @@ async function useAndClose(server) {
 }
 
 async function main() {
-  const figures = { beforeMb: residentMb(), cpuMs: [], residentMb: [] };
+  const stats = { beforeMb: residentMb(), cpuMs: [], residentMb: [] };
   for (let i = 0; i < Number(servers); i++) {
     const beganMs = cpuMs();
     const server = await require(file).createServer();
-    figures.cpuMs.push(cpuMs() - beganMs);
-    figures.residentMb.push(residentMb());
+    stats.cpuMs.push(cpuMs() - beganMs);
+    stats.residentMb.push(residentMb());
     await useAndClose(server);
   }
-  console.log(JSON.stringify(figures));
+  console.log(JSON.stringify(stats));
 }
 
 void main();

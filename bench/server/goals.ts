@@ -75,9 +75,9 @@ const publish = counted(150_000, async ({ process: { port } }, messages) => {
 });
 
 const blpop = counted(2000, async ({ process }, pushes) => {
-  const [taker, pusher] = [await process.connect(), await process.connect()];
-  const micros = await handOver(taker, pusher, pushes);
-  taker.close();
+  const [sink, pusher] = [await process.connect(), await process.connect()];
+  const micros = await handOver(sink, pusher, pushes);
+  sink.close();
   pusher.close();
   return median(micros);
 });

@@ -2,10 +2,10 @@
 import type { RespClient } from '../../test/support/resp-client.ts';
 
 /** Microseconds from sending each RPUSH until the waiting client has its reply. One push at a time. */
-export async function handOver(taker: RespClient, pusher: RespClient, pushes: number): Promise<number[]> {
+export async function handOver(sink: RespClient, pusher: RespClient, pushes: number): Promise<number[]> {
   const micros: number[] = [];
   for (let i = 0; i < pushes; i++) {
-    const taken = taker.call('BLPOP', 'queue', 0);
+    const taken = sink.call('BLPOP', 'queue', 0);
     // after two round trips of this client the other one is blocked
     await pusher.call('PING');
     await pusher.call('PING');

@@ -135,6 +135,6 @@ for (const [i, client] of clients.entries()) {
 }
 for (const client of clients) client.close();
 await stopContenders(contenders);
-const folder = new URL('../results/', import.meta.url);
-mkdirSync(folder, { recursive: true });
-writeFileSync(new URL('hit-ratio.md', folder), `${lines.join('\n')}\n`);
+const directory = new URL('../results/', import.meta.url);
+mkdirSync(directory, { recursive: true });
+writeFileSync(new URL('hit-ratio.md', directory), `${lines.join('\n')}\n`);

@@ -123,8 +123,8 @@ function probe(clients: readonly RespClient[]): Probe {
 
 async function measure(name: string, options: { server: string; clients: number; things: number }): Promise<void> {
   const command = options.server === 'skein' ? SKEIN : STOCK;
-  const folder = mkdtempSync(join(tmpdir(), 'leaving-'));
-  const pauses = join(folder, 'pauses');
+  const directory = mkdtempSync(join(tmpdir(), 'leaving-'));
+  const pauses = join(directory, 'pauses');
   const server = await ServerProcess.start({
     command,
     env: { EVENT_LOOP_WATCH: pauses },
@@ -152,7 +152,7 @@ async function measure(name: string, options: { server: string; clients: number;
   await probed.stop();
   const lines = readFileSync(pauses, 'utf8').split('\n').filter(Boolean);
   const longestRun = Math.max(0, ...lines.map((line) => (JSON.parse(line) as LoopPause).longestRunMs));
-  rmSync(folder, { recursive: true });
+  rmSync(directory, { recursive: true });
   const ms = (value: number) => value.toFixed(1).padStart(9);
   console.log(
     `${name.padEnd(12)} prepared in ${ms(preparedMs)} ms | left in ${ms(leftMs)} | longest SET before ${ms(before)}, while they leave ${ms(probed.maxMs)} | longest turn ${ms(longestRun)} | own timer late ${ms(probed.lateMs)}`,

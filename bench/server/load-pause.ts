@@ -74,8 +74,8 @@ async function main(): Promise<void> {
     },
   });
   const command = values.server === 'redis-server' ? STOCK : SKEIN;
-  const folder = mkdtempSync(join(tmpdir(), 'skein-pause-'));
-  const watchFile = join(folder, 'loops');
+  const directory = mkdtempSync(join(tmpdir(), 'skein-pause-'));
+  const watchFile = join(directory, 'loops');
   const server = await ServerProcess.start({
     command,
     skeinOptions: { workers: values.workers },
@@ -95,7 +95,7 @@ async function main(): Promise<void> {
       `longest ${pinger.maxMs.toFixed(2)} ms, ${pinger.slow} over 10 ms; the client's own timer late by up to ${pinger.lateMs.toFixed(2)} ms`,
   );
   if (command.kind === 'skein') console.log(loopReport(watchFile));
-  rmSync(folder, { recursive: true });
+  rmSync(directory, { recursive: true });
   await server.remove();
 }
 

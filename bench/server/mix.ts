@@ -18,12 +18,12 @@ import { startContenders, stopContenders } from '../support/compare-servers.ts';
 import { fillByMemtier, MEMTIER, measureByMemtier } from '../support/memtier.ts';
 import { mixChart, type Panel } from '../support/mix-chart.ts';
 import { bundledSkein, conditions, Printout, settingsOf, tableHead, tableLine } from '../support/run-options.ts';
-import type { Figures } from '../support/taking-turns.ts';
+import type { Stats } from '../support/taking-turns.ts';
 
 interface Tool {
   readonly name: string;
   fill(server: ServerProcess, workload: Workload): Promise<void>;
-  measure(server: ServerProcess, workload: Workload): Promise<Figures>;
+  measure(server: ServerProcess, workload: Workload): Promise<Stats>;
 }
 
 const TITLE = 'GET and SET 10:1, 256-byte values, 50 clients, without persistence';
@@ -56,7 +56,7 @@ const ORIGINAL: Tool = {
   measure: (server, workload) => measureByMemtier(server, workload, seconds, threads),
 };
 
-function row(name: string, runs: readonly Figures[], stock: Figures): string {
+function row(name: string, runs: readonly Stats[], stock: Stats): string {
   const { perSecond, p50Ms, p99Ms, cpuMicros, generatorBusy } = mediansOf(runs);
   const rates = runs.map((run) => run['perSecond']);
   const rate = (value: number) => `${(value / 1000).toFixed(1)} k`;

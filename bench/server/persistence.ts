@@ -23,7 +23,7 @@ import { type Cell, throughputTable } from '../support/compare-report.ts';
 import { infoNumber, startContenders, stopContenders } from '../support/compare-servers.ts';
 import { loadKeys } from '../support/load-keys.ts';
 import { Probe, percentile } from '../support/reply-times.ts';
-import { alternate, type Columns, type Figures, figureTable } from '../support/taking-turns.ts';
+import { alternate, type Columns, figureTable, type Stats } from '../support/taking-turns.ts';
 
 const PARTS = ['always', 'everysec', 'snapshot', 'zset', 'load'] as const;
 const CLIENTS = [1, 50, 500];
@@ -119,16 +119,16 @@ async function policyTable(plan: Plan, policy: 'always' | 'everysec'): Promise<s
 async function snapshot(server: ServerProcess): Promise<number> {
   const client = await server.connect();
   await client.must('BGSAVE');
-  let most = 0;
+  let max = 0;
   for (let running = true; running; ) {
     const info = String(await client.must('INFO', 'persistence'));
     const field = (name: string) => Number(new RegExp(`^${name}:(-?\\d+)`, 'm').exec(info)?.[1] ?? 0);
     running = field('rdb_bgsave_in_progress') === 1;
-    most = Math.max(most, field('current_cow_size'), running ? 0 : field('rdb_last_cow_size'));
+    max = Math.max(max, field('current_cow_size'), running ? 0 : field('rdb_last_cow_size'));
     await new Promise((resolve) => setTimeout(resolve, 20));
   }
   client.close();
-  return most;
+  return max;
 }
 
 const PAUSE_COLUMNS = [
@@ -142,7 +142,7 @@ const PAUSE_COLUMNS = [
   ['writes held', 0],
 ] as const;
 
-async function pauses(plan: Plan, isZset: boolean, { command, skeinOptions }: Server): Promise<Figures> {
+async function pauses(plan: Plan, isZset: boolean, { command, skeinOptions }: Server): Promise<Stats> {
   const server = await ServerProcess.start({ command, skeinOptions, options: { save: '', appendonly: 'no' } });
   if (isZset) await loadMembers(server, plan.keys);
   else await loadKeys({ port: server.port, keys: plan.keys, valueBytes: VALUE_BYTES });
@@ -215,22 +215,22 @@ const LOAD_COLUMNS = [
 ] as const;
 const LOADED = /DB loaded from (?:disk|append only file):.*?([\d.]+) seconds/;
 
-async function loads(plan: Plan, server: Server): Promise<Figures> {
-  const figures: Record<string, number> = {};
+async function loads(plan: Plan, server: Server): Promise<Stats> {
+  const stats: Record<string, number> = {};
   for (const form of ['AOF', 'RDB']) {
     const { seconds, logged } = await loadOnce(plan, server, form === 'AOF');
-    figures[`${form} s`] = seconds;
-    figures[`${form} log s`] = logged;
-    figures[`${form} keys/ms`] = plan.keys / logged / 1000;
+    stats[`${form} s`] = seconds;
+    stats[`${form} log s`] = logged;
+    stats[`${form} keys/ms`] = plan.keys / logged / 1000;
   }
-  return figures;
+  return stats;
 }
 
 async function loadOnce(plan: Plan, { name, command, skeinOptions }: Server, isJournal: boolean) {
-  const folder = mkdtempSync(join(tmpdir(), 'skein-bench-'));
+  const directory = mkdtempSync(join(tmpdir(), 'skein-bench-'));
   const appendonly = isJournal ? 'yes' : 'no';
   const options = { save: '', appendonly, appendfsync: 'no', 'auto-aof-rewrite-percentage': 0 };
-  const start = { command, skeinOptions, options, folder, readyWithinMs: START_MS };
+  const start = { command, skeinOptions, options, directory, readyWithinMs: START_MS };
   const first = await ServerProcess.start(start);
   const emptyMs = first.readyMs;
   await loadKeys({ port: first.port, keys: plan.keys, valueBytes: VALUE_BYTES, order: 'scattered' });
@@ -246,7 +246,7 @@ async function loadOnce(plan: Plan, { name, command, skeinOptions }: Server, isJ
   const logged = Number(LOADED.exec(second.log())?.[1]);
   const seconds = (second.readyMs - emptyMs) / 1000;
   await second.kill();
-  rmSync(folder, { recursive: true, force: true });
+  rmSync(directory, { recursive: true, force: true });
   return { seconds, logged };
 }
 
@@ -254,17 +254,15 @@ async function loadOnce(plan: Plan, { name, command, skeinOptions }: Server, isJ
 
 async function main(): Promise<void> {
   const plan = readPlan();
-  const figures = async (title: string, columns: Columns, once: (server: Server) => Promise<Figures>) =>
+  const stats = async (title: string, columns: Columns, once: (server: Server) => Promise<Stats>) =>
     figureTable(title, columns, await alternate(servers(plan), plan.longRounds, once));
   const runs: Record<(typeof PARTS)[number], () => Promise<string>> = {
     always: async () => `## SET, appendfsync always\n\n${await policyTable(plan, 'always')}\n`,
     everysec: async () => `## SET, appendfsync everysec\n\n${await policyTable(plan, 'everysec')}\n`,
-    snapshot: () => figures(`Snapshot of ${plan.keys} keys`, PAUSE_COLUMNS, (server) => pauses(plan, false, server)),
+    snapshot: () => stats(`Snapshot of ${plan.keys} keys`, PAUSE_COLUMNS, (server) => pauses(plan, false, server)),
     zset: () =>
-      figures(`Snapshot of a sorted set of ${plan.keys} members`, PAUSE_COLUMNS, (server) =>
-        pauses(plan, true, server),
-      ),
-    load: () => figures(`Start with ${plan.keys} keys`, LOAD_COLUMNS, (server) => loads(plan, server)),
+      stats(`Snapshot of a sorted set of ${plan.keys} members`, PAUSE_COLUMNS, (server) => pauses(plan, true, server)),
+    load: () => stats(`Start with ${plan.keys} keys`, LOAD_COLUMNS, (server) => loads(plan, server)),
   };
   const about = `${cpus().length} CPUs shared by servers and load; Node ${process.version}; medians of ${plan.rounds} rounds, of ${plan.longRounds} where all keys are loaded anew.`;
   let text = `# Persistence\n\n${about}\n\n`;
@@ -274,9 +272,9 @@ async function main(): Promise<void> {
     process.stdout.write(`${section}\n`);
     text += `${section}\n`;
   }
-  const folder = join(import.meta.dirname, '../results');
-  mkdirSync(folder, { recursive: true });
-  writeFileSync(join(folder, `${plan.name}.md`), text);
+  const directory = join(import.meta.dirname, '../results');
+  mkdirSync(directory, { recursive: true });
+  writeFileSync(join(directory, `${plan.name}.md`), text);
 }
 
 await main();

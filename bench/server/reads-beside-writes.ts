@@ -14,12 +14,12 @@ import { type Contender, infoNumber, startContenders, stopContenders } from '../
 import { loadKeys } from '../support/load-keys.ts';
 
 const DATA = { keys: 10_000, valueBytes: 16 };
-const MOST_WRITES = 10_000_000;
+const MAX_WRITES = 10_000_000;
 
 /** Starts the writers. Returns the function that ends them. */
 function startWriters(port: number, writers: number): () => Promise<unknown> {
   if (writers === 0) return async () => {};
-  const words = ['-p', port, '-c', writers, '-n', MOST_WRITES, '-r', DATA.keys, 'SET', 'other:__rand_int__', 'value'];
+  const words = ['-p', port, '-c', writers, '-n', MAX_WRITES, '-r', DATA.keys, 'SET', 'other:__rand_int__', 'value'];
   const program = spawn('redis-benchmark', words.map(String), { stdio: 'ignore' });
   const ended = once(program, 'exit');
   return () => {

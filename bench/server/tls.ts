@@ -36,12 +36,12 @@ interface TlsContender extends Contender {
   readonly pauses: string;
 }
 
-const folder = mkdtempSync(join(tmpdir(), 'skein-tls-'));
+const directory = mkdtempSync(join(tmpdir(), 'skein-tls-'));
 
 /** `watches`: event-loop-watch.ts runs in it, which costs some percent. */
 async function start(name: string, workers: number, watches: boolean): Promise<TlsContender> {
   const options = await tlsOptions(FILES.rsa);
-  const pauses = join(folder, name);
+  const pauses = join(directory, name);
   const process = await ServerProcess.start({
     ...{ command: workers === 0 ? STOCK : SKEIN, options },
     skeinOptions: { workers },
@@ -135,8 +135,8 @@ async function compareCrowds(contenders: TlsContender[]): Promise<string> {
   const lines = contenders.map((contender, i) => {
     const { p99Ms, quietP99Ms, perSecond } = crowds[i];
     const own = contender.name === 'redis' ? '–' : longestRunMs(contender).toFixed(1);
-    const figures = [median(quietP99Ms).toFixed(2), median(p99Ms).toFixed(2), median(perSecond).toFixed(0), own];
-    return `| ${contender.name} | ${figures.join(' | ')} |`;
+    const stats = [median(quietP99Ms).toFixed(2), median(p99Ms).toFixed(2), median(perSecond).toFixed(0), own];
+    return `| ${contender.name} | ${stats.join(' | ')} |`;
   });
   return [
     `Ten clients while ${values.handshakes} others make handshakes, ${CROWD} at a time. *Longest run*: the most time that a worker was busy`,
@@ -157,5 +157,5 @@ try {
   writeFileSync(join(import.meta.dirname, '../results/tls.md'), text);
   console.log(`\n${text}`);
 } finally {
-  rmSync(folder, { recursive: true, force: true });
+  rmSync(directory, { recursive: true, force: true });
 }

@@ -12,8 +12,8 @@ import { machineFacts } from '../../src/tools/tune/machine-facts.ts';
 import { withServers } from '../../src/tools/tune/run-tune.ts';
 import {
   baselineOf,
-  MOST_SHARDS,
-  MOST_WORKERS,
+  MAX_SHARDS,
+  MAX_WORKERS,
   type TrialSettings,
   usualChoices,
 } from '../../src/tools/tune/trial-settings.ts';
@@ -35,8 +35,8 @@ function each<Name extends keyof TrialSettings>(
   return [...new Set(values)].map((value) => ({ ...base, [name]: value }));
 }
 
-const workers = [baseline.workers, 1, Math.min(MOST_WORKERS, 4 * baseline.workers)];
-const shards = [baseline.shards, 1, Math.min(MOST_SHARDS, 8 * baseline.shards)];
+const workers = [baseline.workers, 1, Math.min(MAX_WORKERS, 4 * baseline.workers)];
+const shards = [baseline.shards, 1, Math.min(MAX_SHARDS, 8 * baseline.shards)];
 const WRITES = { mix: { set: 1 } };
 
 const TABLES: readonly [name: string, workload: Partial<Workload>, candidates: TrialSettings[]][] = [
@@ -66,7 +66,7 @@ const { values } = parseArgs({
 });
 const trialMs = (1000 * Number(values.seconds)) / TABLES.flatMap(([, , candidates]) => candidates).length;
 await withServers(await bundleServer(), tmpdir(), async (servers) => {
-  const { syncMs, busy } = await machineFacts(servers.folder);
+  const { syncMs, busy } = await machineFacts(servers.directory);
   place(
     'machine',
     `${conditions(ROUNDS)} A sync took ${syncMs.toFixed(2)} ms. At the start other programs used ${Math.round(100 * busy)} % of the CPU.`,

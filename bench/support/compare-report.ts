@@ -134,10 +134,10 @@ export function markdown(title: string, report: Report): string {
 /** Writes `<name>.md`, and all figures as `<name>.json`, into bench/results. Returns the Markdown. */
 export function writeReport(name: string, report: Report, settings: object): string {
   const day = new Date().toISOString().slice(0, 10);
-  const folder = new URL('../results/', import.meta.url);
-  mkdirSync(folder, { recursive: true });
+  const directory = new URL('../results/', import.meta.url);
+  mkdirSync(directory, { recursive: true });
   const text = markdown(`${name}, ${day}`, report);
-  writeFileSync(new URL(`${name}.md`, folder), text);
-  writeFileSync(new URL(`${name}.json`, folder), `${JSON.stringify({ settings, ...report }, null, 1)}\n`);
+  writeFileSync(new URL(`${name}.md`, directory), text);
+  writeFileSync(new URL(`${name}.json`, directory), `${JSON.stringify({ settings, ...report }, null, 1)}\n`);
   return text;
 }

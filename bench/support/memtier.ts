@@ -39,15 +39,10 @@ export async function fillByMemtier(server: ServerProcess, workload: Workload): 
   });
 }
 
-export async function measureByMemtier(
-  server: ServerProcess,
-  workload: Workload,
-  seconds: number,
-  mostThreads: number,
-) {
+export async function measureByMemtier(server: ServerProcess, workload: Workload, seconds: number, maxThreads: number) {
   const { mix, clients, pipeline } = workload;
   // it takes the clients per thread
-  let threads = mostThreads;
+  let threads = maxThreads;
   while (clients % threads !== 0) threads--;
   const used = async () => ({
     cpu: cpuMs(server.pid),

@@ -7,31 +7,31 @@ type Row = readonly (string | number)[];
 export type Columns = readonly (readonly [string, number])[];
 
 /** Figures of a server in one round, by name. */
-export type Figures = Readonly<Record<string, number>>;
+export type Stats = Readonly<Record<string, number>>;
 
 /** Measures each server once per round. Each round starts with another server. Returns medians by server. */
 export async function alternate<S extends { readonly name: string }>(
   all: readonly S[],
   rounds: number,
-  once: (server: S) => Promise<Figures>,
-): Promise<[string, Figures][]> {
+  once: (server: S) => Promise<Stats>,
+): Promise<[string, Stats][]> {
   const found = await inTurns(all, rounds, async (server, round) => {
-    const figures = await once(server);
-    const shown = Object.entries(figures).map(([name, value]) => `${name} ${value.toFixed(2)}`);
+    const stats = await once(server);
+    const shown = Object.entries(stats).map(([name, value]) => `${name} ${value.toFixed(2)}`);
     process.stderr.write(`${round + 1}/${rounds} ${server.name}: ${shown.join(', ')}\n`);
-    return figures;
+    return stats;
   });
   return all.map(({ name }, at) => [name, mediansOf(found[at])]);
 }
 
 /** Table rows: each figure with its ratio to stock Redis. */
-function figureRows(results: readonly [string, Figures][], columns: Columns): Row[] {
+function figureRows(results: readonly [string, Stats][], columns: Columns): Row[] {
   const stock = results[0][1];
-  return results.map(([name, figures]) => [
+  return results.map(([name, stats]) => [
     name,
     ...columns.flatMap(([column, digits]) => [
-      figures[column].toFixed(digits),
-      stock[column] > 0 ? (figures[column] / stock[column]).toFixed(2) : '–',
+      stats[column].toFixed(digits),
+      stock[column] > 0 ? (stats[column] / stock[column]).toFixed(2) : '–',
     ]),
   ]);
 }
@@ -41,7 +41,7 @@ function figureHead(columns: Columns): Row {
 }
 
 /** A section of a report. The first of `results` is stock Redis. */
-export function figureTable(title: string, columns: Columns, results: readonly [string, Figures][]): string {
+export function figureTable(title: string, columns: Columns, results: readonly [string, Stats][]): string {
   const head = figureHead(columns);
   const rows = figureRows(results, columns);
   const line = (cells: Row) => `| ${cells.join(' | ')} |`;

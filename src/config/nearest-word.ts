@@ -4,11 +4,11 @@
 export function nearestWord(typed: string, words: Iterable<string>): string | null {
   let nearest: string | null = null;
   // a third of the letters may be wrong
-  let least = Math.floor(typed.length / 3) + 1;
+  let min = Math.floor(typed.length / 3) + 1;
   for (const word of words) {
     const changes = editDistance(typed, word);
-    if (changes >= least) continue;
-    least = changes;
+    if (changes >= min) continue;
+    min = changes;
     nearest = word;
   }
   return nearest;

@@ -17,7 +17,7 @@ export interface SettingOptions {
   readonly isHidden?: boolean;
   /** Logs never show the value. */
   readonly isSecret?: boolean;
-  /** The value names a file or folder: CONFIG SET reads it again, even if the name stays the same. */
+  /** The value names a file or directory: CONFIG SET reads it again, even if the name stays the same. */
   readonly namesFile?: boolean;
   /** CONFIG SET answers when the sockets on which the server listens follow the new value. */
   readonly opensSockets?: boolean;

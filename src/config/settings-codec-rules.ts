@@ -4,9 +4,9 @@ import { Refusal, WordsCodec } from './settings-codec.ts';
 import { parseMemory, quoteWord } from './settings-words.ts';
 
 /** RULES_TEXT_BYTES in src/storage/shard/shared-memory.ts. */
-const MOST_BYTES = 4092;
-/** MOST_RULES in src/storage/keyspace/key-accounts.ts. */
-const MOST_MEMORY_RULES = 30;
+const MAX_BYTES = 4092;
+/** MAX_RULES in src/storage/keyspace/key-accounts.ts. */
+const MAX_MEMORY_RULES = 30;
 const WRONG_COUNT = 'wrong number of arguments';
 const DURABILITIES = ['none', 'everysec', 'always'];
 export const EVICTION_POLICIES = [
@@ -46,7 +46,7 @@ abstract class RulesCodec extends WordsCodec {
       rules.push(rule.join(' '));
     }
     const text = rules.join(' ');
-    return text.length <= MOST_BYTES ? text : new Refusal(`the rules are longer than ${MOST_BYTES} bytes`);
+    return text.length <= MAX_BYTES ? text : new Refusal(`the rules are longer than ${MAX_BYTES} bytes`);
   }
 
   rewrite(value: SettingValue): RewriteLine[] {
@@ -95,8 +95,8 @@ export class MemoryRulesCodec extends RulesCodec {
 
   override parse(words: string[], context: ParseContext): string | Refusal {
     const text = super.parse(words, context);
-    if (text instanceof Refusal || text.split(' ').length <= MOST_MEMORY_RULES * 3) return text;
-    return new Refusal(`there can be ${MOST_MEMORY_RULES} rules`);
+    if (text instanceof Refusal || text.split(' ').length <= MAX_MEMORY_RULES * 3) return text;
+    return new Refusal(`there can be ${MAX_MEMORY_RULES} rules`);
   }
 }
 
@@ -127,7 +127,7 @@ export class HistoryRulesCodec extends RulesCodec {
 
   override parse(words: string[], context: ParseContext): string | Refusal {
     const text = super.parse(words, context);
-    if (text instanceof Refusal || text.length + (text.split(' ').length / 2) * START_TIME_BYTES <= MOST_BYTES)
+    if (text instanceof Refusal || text.length + (text.split(' ').length / 2) * START_TIME_BYTES <= MAX_BYTES)
       return text;
     return new Refusal('the rules are too long');
   }

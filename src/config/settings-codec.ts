@@ -125,8 +125,8 @@ export class FlagsCodec extends NumberCodec {
       }
       bits |= 1 << index;
     }
-    const problem = this.#check((word) => (bits & (1 << this.#words.indexOf(word))) !== 0);
-    return problem === null ? bits : new Refusal(problem);
+    const errorText = this.#check((word) => (bits & (1 << this.#words.indexOf(word))) !== 0);
+    return errorText === null ? bits : new Refusal(errorText);
   }
   format(value: SettingValue): string {
     const bits = value as number;
@@ -162,8 +162,8 @@ export class IntegerCodec extends NumberCodec {
   parse(words: string[]): number | Refusal {
     const parsed = this.#read(words[0]);
     if (parsed instanceof Refusal) return parsed;
-    const problem = this.#outside(parsed);
-    if (problem !== null) return new Refusal(problem);
+    const errorText = this.#outside(parsed);
+    if (errorText !== null) return new Refusal(errorText);
     const value = Number(parsed);
     const clamp = this.#range.clamp;
     return clamp === undefined ? value : Math.min(Math.max(value, clamp[0]), clamp[1]);
@@ -236,8 +236,8 @@ export class TextCodec extends WordsCodec {
     this.#check = check;
   }
   parse(words: string[]): string | Refusal {
-    const problem = this.#check?.(words[0]) ?? null;
-    return problem === null ? words[0] : new Refusal(problem);
+    const errorText = this.#check?.(words[0]) ?? null;
+    return errorText === null ? words[0] : new Refusal(errorText);
   }
   rewrite(value: SettingValue, defaultValue: SettingValue): RewriteLine[] {
     // Without a line the default would come back.

@@ -101,9 +101,9 @@ export function configSet(
         first: true,
         directory: context.directory,
       });
-      const problem = value instanceof Refusal ? value.reason : refusalOf(store, setting, value);
-      if (problem !== null || value instanceof Refusal) {
-        error = failed(name, problem ?? '');
+      const errorText = value instanceof Refusal ? value.reason : refusalOf(store, setting, value);
+      if (errorText !== null || value instanceof Refusal) {
+        error = failed(name, errorText ?? '');
         return null;
       }
       if (value === previous && !setting.namesFile) continue;

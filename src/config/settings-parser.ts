@@ -162,8 +162,9 @@ class Start {
       const trimmed = trimLine(lines[i]);
       if (trimmed === '' || trimmed.startsWith('#')) continue;
       const words = splitWords(trimmed);
-      const problem = words === null ? 'Unbalanced quotes in configuration line' : this.#readLine(words, origin(i + 1));
-      if (problem !== null) throw fatal(i + 1, trimmed, problem, origin(i + 1));
+      const errorText =
+        words === null ? 'Unbalanced quotes in configuration line' : this.#readLine(words, origin(i + 1));
+      if (errorText !== null) throw fatal(i + 1, trimmed, errorText, origin(i + 1));
     }
   }
 
@@ -231,11 +232,11 @@ class Start {
         'The settings raft and cluster-enabled exclude each other. For cluster clients, set raft-redirect moved.',
       );
     for (const setting of SETTINGS) {
-      const problem = missingFeatureOf(setting, this.#values.get(setting.name) as SettingValue);
-      if (problem === null) continue;
+      const errorText = missingFeatureOf(setting, this.#values.get(setting.name) as SettingValue);
+      if (errorText === null) continue;
       const place = this.#places.get(setting.name)?.at(-1);
       throw new SettingsError(
-        `${place}: '${setting.name}' cannot be obeyed: ${problem}. Remove it to start without it.`,
+        `${place}: '${setting.name}' cannot be obeyed: ${errorText}. Remove it to start without it.`,
       );
     }
     const withoutEffect = SETTINGS.filter(

@@ -12,7 +12,7 @@ export function splitAddress(address: string): { host: string; port: number } | 
   return match === null || port < 1 || port > 65535 ? null : { host: match[1] ?? match[2], port };
 }
 
-export function raftFolder(dir: string): string {
+export function raftDirectory(dir: string): string {
   return resolve(dir, 'raft');
 }
 

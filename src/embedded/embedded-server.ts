@@ -96,18 +96,18 @@ class EmbeddedServer implements SkeinServer {
 
   async close(): Promise<void> {
     const { embeddedHost, acceptor } = this;
-    let problem = '';
+    let errorText = '';
     const stop = (force: boolean): void =>
       embeddedHost.watch(
         acceptor.shutdown.request({ save: null, now: true, force }, (reply) => {
-          problem = reply.slice(1).trimEnd();
+          errorText = reply.slice(1).trimEnd();
           stop(true);
         }),
       );
     stop(false);
     // `closed` has the cause if it ended earlier
     await this.closed.catch(() => {});
-    if (problem !== '') throw new Error(`The data could not be saved: ${problem}`);
+    if (errorText !== '') throw new Error(`The data could not be saved: ${errorText}`);
   }
 
   [Symbol.asyncDispose](): Promise<void> {

@@ -85,8 +85,8 @@ function wordOf(given: string | number | boolean): string {
 }
 
 function madeDirectory(_: string, path: string): string | null {
-  const folder = resolve(fromByteString(path));
-  mkdirSync(folder, { recursive: true });
-  const found = realDirectory(folder);
+  const base = resolve(fromByteString(path));
+  mkdirSync(base, { recursive: true });
+  const found = realDirectory(base);
   return found === null ? null : toByteString(found);
 }

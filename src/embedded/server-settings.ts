@@ -84,7 +84,7 @@ export interface ServerSettings {
   'tls-dh-params-file'?: string;
   /** File with the certificates of the authorities that clients may have. Default: none. */
   'tls-ca-cert-file'?: string;
-  /** Folder with the certificates of such authorities, under the names that `openssl rehash` gives them. Default: none. */
+  /** Directory with the certificates of such authorities, under the names that `openssl rehash` gives them. Default: none. */
   'tls-ca-cert-dir'?: string;
   /** Whether TLS clients need a certificate. optional = one is checked if the client has it. Default: yes. */
   'tls-auth-clients'?: boolean | 'no' | 'yes' | 'optional';

@@ -119,12 +119,12 @@ class ThreadServer implements SkeinServer {
   }
 
   async close(): Promise<void> {
-    const problem = this.call({ kind: 'close' }).then(
+    const errorText = this.call({ kind: 'close' }).then(
       () => null,
       (error: unknown) => error,
     );
     await this.closed.catch(() => {});
-    const found = await problem;
+    const found = await errorText;
     if (found !== null && found !== HAS_ENDED) throw found;
   }
 

@@ -25,19 +25,19 @@ export interface Files {
   truncate(fd: number, bytes: number): void;
   /** Makes the content, and the metadata needed to read it, durable (fdatasync). */
   syncData(fd: number): void;
-  /** Makes the entries of a folder durable. */
-  syncFolder(path: string): void;
-  /** A file may replace a file, and then gets its permissions; a folder may replace an empty folder. */
+  /** Makes the entries of a directory durable. */
+  syncDirectory(path: string): void;
+  /** A file may replace a file, and then gets its permissions; a directory may replace an empty directory. */
   rename(from: string, to: string): void;
   /** Does nothing if the file does not exist. */
   remove(path: string): void;
-  /** Removes a folder and its content; does nothing if it does not exist. */
-  removeFolder(path: string): void;
+  /** Removes a directory and its content; does nothing if it does not exist. */
+  removeDirectory(path: string): void;
   exists(path: string): boolean;
-  /** Names in a folder, unordered; empty if it does not exist. */
+  /** Names in a directory, unordered; empty if it does not exist. */
   list(path: string): string[];
-  /** Creates a folder and its parents. */
-  makeFolder(path: string): void;
+  /** Creates a directory and its parents. */
+  makeDirectory(path: string): void;
 }
 
 export const systemFiles: Files = {
@@ -65,8 +65,8 @@ export const systemFiles: Files = {
   syncData(fd) {
     fs.fdatasyncSync(fd);
   },
-  syncFolder(path) {
-    // Windows can only sync files; its file systems journal the entries of folders
+  syncDirectory(path) {
+    // Windows can only sync files; its file systems journal the entries of directories
     if (process.platform === 'win32') return;
     const fd = fs.openSync(path, 'r');
     try {
@@ -82,7 +82,7 @@ export const systemFiles: Files = {
   remove(path) {
     fs.rmSync(path, { force: true });
   },
-  removeFolder(path) {
+  removeDirectory(path) {
     fs.rmSync(path, { recursive: true, force: true });
   },
   exists(path) {
@@ -91,7 +91,7 @@ export const systemFiles: Files = {
   list(path) {
     return fs.existsSync(path) ? fs.readdirSync(path) : [];
   },
-  makeFolder(path) {
+  makeDirectory(path) {
     fs.mkdirSync(path, { recursive: true });
   },
 };
@@ -205,11 +205,17 @@ export function readWhole(files: Files, path: string): Buffer {
  * Replaces a small file atomically: after a crash there is the old or the new one, complete and durable. It keeps the permissions of the old
  * one. `permissions` hold while it is written, and afterwards if there was no old one.
  */
-export function replaceFile(files: Files, folder: string, name: string, content: Buffer, permissions?: number): void {
-  const temporary = `${folder}/temp-${name}`;
+export function replaceFile(
+  files: Files,
+  directory: string,
+  name: string,
+  content: Buffer,
+  permissions?: number,
+): void {
+  const temporary = `${directory}/temp-${name}`;
   writeSynced(files, temporary, content, permissions);
-  files.rename(temporary, `${folder}/${name}`);
-  files.syncFolder(folder);
+  files.rename(temporary, `${directory}/${name}`);
+  files.syncDirectory(directory);
 }
 
 /** Creates or replaces a small file and syncs it. Removes it if that fails. */
@@ -227,7 +233,7 @@ export function writeSynced(files: Files, path: string, content: Buffer, permiss
   }
 }
 
-/** The real path of an existing folder, or null. */
+/** The real path of an existing directory, or null. */
 export function realDirectory(path: string): string | null {
   try {
     return fs.statSync(path).isDirectory() ? fs.realpathSync(path) : null;

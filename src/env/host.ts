@@ -22,7 +22,7 @@ export class ServerEndedError extends Error {}
 
 export interface Host {
   /** Address space for the data of a shard; Infinity: as the machine's memory allows. */
-  readonly mostShardBytes: number;
+  readonly maxShardBytes: number;
   readonly clock: Clock;
   /** Unix time in µs. */
   nowMicros(): number;
@@ -53,7 +53,7 @@ export interface Host {
 }
 
 export const processHost: Host = {
-  mostShardBytes: Number.POSITIVE_INFINITY,
+  maxShardBytes: Number.POSITIVE_INFINITY,
   clock: systemClock,
   nowMicros: microsecondClock(systemClock),
   soon: (run) => void setImmediate(run),

@@ -54,9 +54,9 @@ export interface Start {
 /** How to start `command` with the socket open. Null: there is no such socket, this was tried before, or no program can open it. */
 export function startWithNotifySocket(command: readonly string[], env: Environment): Start | null {
   if (!env['NOTIFY_SOCKET'] || env[DESCRIPTOR] !== undefined) return null;
-  const folders = (env['PATH'] || '/usr/local/bin:/usr/bin:/bin').split(delimiter);
+  const directories = (env['PATH'] || '/usr/local/bin:/usr/bin:/bin').split(delimiter);
   for (const opener of OPENERS) {
-    const path = folders.map((folder) => join(folder, opener[0])).find(isExecutable);
+    const path = directories.map((directory) => join(directory, opener[0])).find(isExecutable);
     if (path !== undefined) return { path, args: [...opener, ...command], env: { [DESCRIPTOR]: '' } };
   }
   return null;

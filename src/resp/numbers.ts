@@ -65,7 +65,7 @@ export function parseLong(buf: Uint8Array, start: number, end: number): number {
 }
 
 /** The most digits that a 64-bit number has in base 8 or 10. */
-const MOST_DIGITS = 22;
+const MAX_DIGITS = 22;
 
 /**
  * The value of decimal digits, or of octal ones with `base` 8. If it needs more than 64 bits, the result is some number that does, too:
@@ -73,7 +73,7 @@ const MOST_DIGITS = 22;
  */
 export function digitsValue(digits: string, base: 8 | 10 = 10): bigint {
   const significant = digits.replace(/^0+/, '');
-  if (significant.length > MOST_DIGITS) return 2n ** 72n;
+  if (significant.length > MAX_DIGITS) return 2n ** 72n;
   return BigInt(significant === '' ? 0 : base === 8 ? `0o${significant}` : significant);
 }
 

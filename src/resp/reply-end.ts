@@ -32,7 +32,7 @@ export function replyEnd(buf: Uint8Array, start: number): number {
 
 const FIRST_LINE = /(?:[+-][^\r\n]*|[:(]-?\d+|,[\w.+-]+|#[tf]|_|[$*]-1|[$=*~%](\d{1,9}))\r\n/y;
 /** Some readers of replies are recursive. */
-const MOST_DEPTH = 128;
+const MAX_DEPTH = 128;
 
 /** Are these bytes exactly one reply? `replyEnd` and other readers trust their input, so bytes that a client can write must pass this first. */
 export function isOneReply(bytes: Buffer, resp: number): boolean {
@@ -41,7 +41,7 @@ export function isOneReply(bytes: Buffer, resp: number): boolean {
   const passReply = (depth: number): boolean => {
     FIRST_LINE.lastIndex = pos;
     const line = FIRST_LINE.exec(text);
-    if (line === null || depth > MOST_DEPTH || (resp === 2 && !'+-:$*'.includes(text[pos]))) return false;
+    if (line === null || depth > MAX_DEPTH || (resp === 2 && !'+-:$*'.includes(text[pos]))) return false;
     const follows = BY_TYPE[bytes[pos]];
     pos = FIRST_LINE.lastIndex;
     if (line[1] === undefined) return true;

@@ -7,8 +7,8 @@
  * The buffer doubles when it is full. `takeOver` hands the written bytes to a caller that keeps them, because a socket could not send them
  * at once. The writer continues after them, or in a new buffer if little room is left.
  *
- * The buffer does not grow for bytes beyond `most`. The output is then *cut*: further writes only advance `pos`, so a handler that has begun
- * to change data can finish. Whoever sets `most` must check `isCut` before using the bytes.
+ * The buffer does not grow for bytes beyond `max`. The output is then *cut*: further writes only advance `pos`, so a handler that has begun
+ * to change data can finish. Whoever sets `max` must check `isCut` before using the bytes.
  *
  * Invariant 1: bytes below `floor` belong to such callers and are never written again.
  * Invariant 2: positions (`pos`, marks) stay valid when the buffer grows: bytes keep their offsets, only `buf` is replaced.
@@ -69,7 +69,7 @@ export class ReplyWriter {
   /** RESP version of the client. */
   resp: 2 | 3 = 2;
   /** Output buffer limit: a client whose replies pass this position is disconnected, so a long reply may stop there unfinished. */
-  most = Number.POSITIVE_INFINITY;
+  max = Number.POSITIVE_INFINITY;
   private floor = 0;
   /** The position of the first byte that was dropped, or NOT_CUT. */
   private cutAt = NOT_CUT;
@@ -376,7 +376,7 @@ export class ReplyWriter {
     return given;
   }
 
-  /** True if bytes were dropped because of `most`. It stays true until a `rewind` to a position before them. */
+  /** True if bytes were dropped because of `max`. It stays true until a `rewind` to a position before them. */
   get isCut(): boolean {
     return this.cutAt !== NOT_CUT;
   }
@@ -397,16 +397,16 @@ export class ReplyWriter {
    * Afterwards the writer is as it was.
    */
   writeAside(maxBytes: number, write: () => void): Buffer | null {
-    const { pos, resp, most, isCut } = this;
+    const { pos, resp, max, isCut } = this;
     if (isCut) this.rewind(this.cutAt);
     const mark = this.pos;
-    this.most = mark + maxBytes;
+    this.max = mark + maxBytes;
     write();
     const bytes = this.isCut ? null : Buffer.from(this.buf.subarray(mark, this.pos));
     this.rewind(mark);
     if (isCut) this.cut(pos - mark);
     this.resp = resp;
-    this.most = most;
+    this.max = max;
     return bytes;
   }
 
@@ -417,7 +417,7 @@ export class ReplyWriter {
 
   private grow(bytes: number): boolean {
     // `bytes` is an estimate that includes room for up to two headers.
-    const maxSize = this.most + 2 * HEADER_BYTES;
+    const maxSize = this.max + 2 * HEADER_BYTES;
     if (this.isCut || this.pos + bytes > maxSize) {
       this.cut(Math.max(bytes, 1));
       return false;

@@ -26,7 +26,7 @@ describeWith(['redis-server'], 'skein check', () => {
   const stock = join(home, 'redis');
 
   beforeAll(async () => {
-    for (const [command, folder] of [
+    for (const [command, directory] of [
       [SKEIN, own],
       [STOCK, stock],
     ] as const) {
@@ -41,7 +41,7 @@ describeWith(['redis-server'], 'skein check', () => {
       for (let i = 0; i < 20; i++) await client.must('SET', `later ${i}`, i);
       await client.must('SAVE');
       await server.kill();
-      cpSync(server.folder, folder, { recursive: true });
+      cpSync(server.directory, directory, { recursive: true });
     }
   });
   afterAll(async () => {
@@ -49,55 +49,55 @@ describeWith(['redis-server'], 'skein check', () => {
     rmSync(home, { recursive: true, force: true });
   });
 
-  const manifestOf = (folder: string): string =>
-    join(folder, 'appendonlydir', folder === own ? 'skein.manifest' : 'appendonly.aof.manifest');
-  const incrementOf = (folder: string): string => {
-    if (folder === own) return lastIncrement(folder, 1);
-    const names = readdirSync(join(folder, 'appendonlydir'));
-    return join(folder, 'appendonlydir', String(names.find((name) => name.endsWith('.incr.aof'))));
+  const manifestOf = (directory: string): string =>
+    join(directory, 'appendonlydir', directory === own ? 'skein.manifest' : 'appendonly.aof.manifest');
+  const incrementOf = (directory: string): string => {
+    if (directory === own) return lastIncrement(directory, 1);
+    const names = readdirSync(join(directory, 'appendonlydir'));
+    return join(directory, 'appendonlydir', String(names.find((name) => name.endsWith('.incr.aof'))));
   };
 
   test("takes a server's folder, and refuses a folder without data", () => {
-    for (const folder of [own, stock]) {
-      const { status, text } = check([folder]);
+    for (const directory of [own, stock]) {
+      const { status, text } = check([directory]);
       expect(status, text).toBe(0);
-      for (const file of [join(folder, 'dump.rdb'), incrementOf(folder)]) expect(text).toContain(file);
+      for (const file of [join(directory, 'dump.rdb'), incrementOf(directory)]) expect(text).toContain(file);
     }
     expect(check([home])).toEqual({ status: 1, text: expect.stringContaining('no manifest and no RDB file') });
   });
 
   test('whole files are valid', () => {
-    for (const folder of [own, stock]) {
-      const { status, text } = check([manifestOf(folder), join(folder, 'dump.rdb')]);
+    for (const directory of [own, stock]) {
+      const { status, text } = check([manifestOf(directory), join(directory, 'dump.rdb')]);
       expect(text).toMatch(/keys: 4[0-9], with a deadline: 1, databases: 2/);
       expect(text).toMatch(/All files are valid\n$/);
       expect(status).toBe(0);
-      const whole = check([join(folder, 'appendonlydir')]);
-      expect(whole).toEqual(check([manifestOf(folder)]));
+      const whole = check([join(directory, 'appendonlydir')]);
+      expect(whole).toEqual(check([manifestOf(directory)]));
       expect(whole.status).toBe(0);
     }
     expect(check([home]).status).toBe(1);
   });
 
   test.each([['skein'], ['redis']])('a torn end is told, and cut when that is agreed to: %s', (name) => {
-    const folder = join(home, name);
-    const path = incrementOf(folder);
+    const directory = join(home, name);
+    const path = incrementOf(directory);
     const before = readFileSync(path);
     appendFileSync(path, '*3\r\n$3\r\nSET\r\n$1');
     const torn = fileBytes(path);
-    const { status, text } = check([manifestOf(folder)]);
+    const { status, text } = check([manifestOf(directory)]);
     expect(text).toContain(`${path}\n`);
     expect(text).toMatch(/NOT VALID: byte \d+: \d+ bytes are a torn write\n {2}--fix cuts it to \d+ bytes/);
     expect(status).toBe(1);
-    expect(check(['--fix', manifestOf(folder)], 'n\n').status).toBe(1);
+    expect(check(['--fix', manifestOf(directory)], 'n\n').status).toBe(1);
     expect(fileBytes(path)).toBe(torn);
-    const fixed = check(['--fix', manifestOf(folder)], 'y\n');
+    const fixed = check(['--fix', manifestOf(directory)], 'y\n');
     expect(fixed.text).toMatch(/Successfully truncated to \d+ bytes/);
     expect(fixed.status).toBe(0);
     expect(readFileSync(path).equals(before)).toBe(true);
     cutFile(path, before.length - 1);
     expect(check(['--fix', '--yes', path]).status).toBe(0);
-    expect(check([manifestOf(folder)]).status).toBe(0);
+    expect(check([manifestOf(directory)]).status).toBe(0);
     writeFileSync(path, before);
   });
 
@@ -111,8 +111,8 @@ describeWith(['redis-server'], 'skein check', () => {
     );
     expect(status).toBe(1);
     expect(readFileSync(path).equals(damaged)).toBe(true);
-    for (const folder of [own, stock]) {
-      const snapshot = join(folder, 'dump.rdb');
+    for (const directory of [own, stock]) {
+      const snapshot = join(directory, 'dump.rdb');
       flipBit(snapshot, Math.floor(fileBytes(snapshot) / 2));
       expect(check([snapshot]).status).toBe(1);
     }

@@ -53,15 +53,15 @@ describeWith(['redis-server'], 'files go round', () => {
   const servers = new ServerGroup();
   afterEach(() => servers.removeAll());
 
-  const stock = (options: Options, folder?: string): Promise<ServerProcess> =>
+  const stock = (options: Options, directory?: string): Promise<ServerProcess> =>
     servers.start({
       command: STOCK,
-      ...(folder === undefined ? {} : { folder }),
+      ...(directory === undefined ? {} : { directory }),
       options: { 'enable-debug-command': 'yes', ...options },
     });
-  const skein = (options: Options, folder: string, shards: number): Promise<ServerProcess> =>
+  const skein = (options: Options, directory: string, shards: number): Promise<ServerProcess> =>
     servers.start({
-      ...{ command: SKEIN, folder },
+      ...{ command: SKEIN, directory },
       options: { 'enable-debug-command': 'yes', ...options },
       skeinOptions: { workers: 2, shards },
     });
@@ -110,14 +110,14 @@ describeWith(['redis-server'], 'files go round', () => {
     const expected = await stateOf(first);
     await run(first, [['SAVE']]);
     await first.kill();
-    const second = await skein({}, first.folder, 3);
+    const second = await skein({}, first.directory, 3);
     expect(await stateOf(second)).toEqual(expected);
     await run(second, [['SAVE']]);
     await second.kill();
-    const third = await skein({}, first.folder, 2);
+    const third = await skein({}, first.directory, 2);
     expect(await stateOf(third)).toEqual(expected);
     await third.kill();
-    expect(await stateOf(await stock({}, first.folder))).toEqual(expected);
+    expect(await stateOf(await stock({}, first.directory))).toEqual(expected);
   });
 
   test.each(['yes', 'no'])('as append-only files, with an RDB preamble: %s', async (preamble) => {
@@ -130,7 +130,7 @@ describeWith(['redis-server'], 'files go round', () => {
     await run(first, [['CONFIG', 'SET', 'appendfsync', 'always']]);
     await first.kill();
 
-    const second = await skein(options, first.folder, 1);
+    const second = await skein(options, first.directory, 1);
     expect(await stateOf(second)).toEqual(taken);
     await run(second, LATER);
     await rewrite(second);
@@ -138,10 +138,10 @@ describeWith(['redis-server'], 'files go round', () => {
     const expected = await stateOf(second);
     await second.kill();
 
-    // the folder of the only shard is an append-only folder of Redis
-    const folder = join(first.folder, 'appendonlydir');
-    expect(readdirSync(folder)).toContain('shard-0');
-    const third = await stock({ appendonly: 'yes', appenddirname: 'shard-0' }, folder);
+    // the directory of the only shard is an append-only directory of Redis
+    const directory = join(first.directory, 'appendonlydir');
+    expect(readdirSync(directory)).toContain('shard-0');
+    const third = await stock({ appendonly: 'yes', appenddirname: 'shard-0' }, directory);
     expect(await stateOf(third)).toEqual(expected);
   });
 });

@@ -9,11 +9,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, describe, expect, test } from 'vitest';
 import { describeWith } from '../support/describe-with.ts';
-import { PROJECT_FOLDER, SKEIN, STOCK } from '../support/server-command.ts';
+import { PROJECT_DIRECTORY, SKEIN, STOCK } from '../support/server-command.ts';
 import { type Options, ServerGroup, ServerProcess } from '../support/server-process.ts';
 import { digestOf } from './sample-values.ts';
 
-const SAMPLES = join(PROJECT_FOLDER, '../shared/data/foreign-files');
+const SAMPLES = join(PROJECT_DIRECTORY, '../shared/data/foreign-files');
 const ARE_THERE = existsSync(SAMPLES);
 const WITHOUT = ARE_THERE ? '' : ` (skipped: there is no ${SAMPLES})`;
 const sample = (name: string): string => join(SAMPLES, name);
@@ -24,22 +24,22 @@ function check(...paths: string[]): { status: number | null; text: string } {
 }
 
 const servers = new ServerGroup();
-const folders: string[] = [];
+const directories: string[] = [];
 afterEach(async () => {
   await servers.removeAll();
-  for (const folder of folders.splice(0)) rmSync(folder, { recursive: true, force: true });
+  for (const directory of directories.splice(0)) rmSync(directory, { recursive: true, force: true });
 });
 
-function folderWith(name: string, content: Buffer | string): string {
-  const folder = mkdtempSync(join(tmpdir(), 'skein-foreign-'));
-  folders.push(folder);
-  writeFileSync(join(folder, name), content);
-  return folder;
+function directoryWith(name: string, content: Buffer | string): string {
+  const directory = mkdtempSync(join(tmpdir(), 'skein-foreign-'));
+  directories.push(directory);
+  writeFileSync(join(directory, name), content);
+  return directory;
 }
 
-const skein = (folder: string, options: Options = {}) => ({
+const skein = (directory: string, options: Options = {}) => ({
   command: SKEIN,
-  folder,
+  directory,
   options: { appendonly: 'yes', 'enable-debug-command': 'yes', ...options },
   skeinOptions: { workers: 2, shards: 3 },
 });
@@ -56,12 +56,12 @@ describe.runIf(ARE_THERE)(`files of other projects${WITHOUT}`, () => {
 
 describeWith(['redis-server'], `an append-only file of another project${WITHOUT}`, () => {
   test.runIf(ARE_THERE)('gives the same contents as in stock Redis, and the same failures', async () => {
-    const folder = folderWith('appendonly.aof', readFileSync(sample('appendonly-with-ts.aof')));
-    const copy = folderWith('appendonly.aof', '');
-    copyFileSync(join(folder, 'appendonly.aof'), join(copy, 'appendonly.aof'));
+    const directory = directoryWith('appendonly.aof', readFileSync(sample('appendonly-with-ts.aof')));
+    const copy = directoryWith('appendonly.aof', '');
+    copyFileSync(join(directory, 'appendonly.aof'), join(copy, 'appendonly.aof'));
     const options = { appendonly: 'yes', 'enable-debug-command': 'yes' };
-    const stock = await servers.start({ command: STOCK, folder: copy, options });
-    const server = await servers.start(skein(folder));
+    const stock = await servers.start({ command: STOCK, directory: copy, options });
+    const server = await servers.start(skein(directory));
     expect(await digestOf(server)).toBe(await digestOf(stock));
     // a replay accepts the deletion of a library that is missing
     const failures = stock.log().match(/== CRITICAL ==(?!.*'Library not found')/g)!;
@@ -77,7 +77,7 @@ describe('an append-only file of a server before Redis 7', () => {
   const DRAWS = "redis.call('set', KEYS[1], math.random(1000000)) redis.call('expire', KEYS[1], 100)";
 
   test('runs its scripts again, to the same result, over all shards', async () => {
-    const folder = folderWith(
+    const directory = directoryWith(
       'appendonly.aof',
       [
         record('SADD', 'set', ...'zyxcbakm'),
@@ -88,8 +88,8 @@ describe('an append-only file of a server before Redis 7', () => {
         record('EVAL', "redis.replicate_commands() redis.call('set', 'undeclared', 1)", 0),
       ].join(''),
     );
-    expect(check(join(folder, 'appendonly.aof')).status).toBe(0);
-    let server = await servers.start(skein(folder));
+    expect(check(join(directory, 'appendonly.aof')).status).toBe(0);
+    let server = await servers.start(skein(directory));
     for (const round of ['taken over', 'from its own journal']) {
       const client = await server.connect();
       // as old servers sorted it for scripts
@@ -100,7 +100,7 @@ describe('an append-only file of a server before Redis 7', () => {
       expect(await client.must('TTL', 'drawn'), round).toBeGreaterThan(50);
       expect(await client.must('GET', 'undeclared'), round).toBe('1');
       await server.kill();
-      if (round === 'taken over') server = await servers.start(skein(folder));
+      if (round === 'taken over') server = await servers.start(skein(directory));
     }
   });
 
@@ -111,23 +111,26 @@ describe('an append-only file of a server before Redis 7', () => {
       record('MULTI') + record('MULTI') + record('SET', 'b', 2) + record('EXEC'),
       record('EVALSHA', 'f'.repeat(40), 0),
     ];
-    const folder = folderWith('appendonly.aof', record('SET', 'a', 1) + failing.join('') + record('SET', 'last', 3));
-    await expectRefused(folder, /cannot be loaded at byte 27: RENAME: ERR no such key. With the setting/, {
+    const directory = directoryWith(
+      'appendonly.aof',
+      record('SET', 'a', 1) + failing.join('') + record('SET', 'last', 3),
+    );
+    await expectRefused(directory, /cannot be loaded at byte 27: RENAME: ERR no such key. With the setting/, {
       'propagation-error-behavior': 'panic',
     });
-    const server = await servers.start(skein(folder));
+    const server = await servers.start(skein(directory));
     expect(await (await server.connect()).must('MGET', 'a', 'b', 'last')).toEqual(['1', '2', '3']);
     expect(server.log().match(/the record at byte \d+ failed: \w+/g)).toHaveLength(failing.length);
     expect(server.log()).toMatch(/records that failed, as they would in Redis: 4/);
   });
 
   test('with a command that is not known is refused, by the start and by skein check, with advice', async () => {
-    const folder = folderWith('appendonly.aof', record('SET', 'a', 1) + record('JSON.SET', 'doc', '$', '{}'));
+    const directory = directoryWith('appendonly.aof', record('SET', 'a', 1) + record('JSON.SET', 'doc', '$', '{}'));
     await expectRefused(
-      folder,
+      directory,
       /cannot be loaded at byte 27: Unknown command 'JSON.SET' reading the append only file. It is a command of a module/,
     );
-    const { status, text } = check(join(folder, 'appendonly.aof'));
+    const { status, text } = check(join(directory, 'appendonly.aof'));
     expect(status).toBe(1);
     expect(text).toMatch(
       /NOT VALID: byte 27: Unknown command 'JSON.SET' reading the append only file\n {2}It is a command of a module/,
@@ -135,23 +138,25 @@ describe('an append-only file of a server before Redis 7', () => {
   });
 
   test('with an option that only newer servers know is refused, for they have written what it says', async () => {
-    const folder = folderWith('appendonly.aof', record('SET', 'a', 1) + record('SET', 'a', 2, 'NEWER'));
-    await expectRefused(folder, /cannot be loaded at byte 27: SET: ERR syntax error. Let the server that wrote it/);
+    const directory = directoryWith('appendonly.aof', record('SET', 'a', 1) + record('SET', 'a', 2, 'NEWER'));
+    await expectRefused(directory, /cannot be loaded at byte 27: SET: ERR syntax error. Let the server that wrote it/);
   });
 
   test('with a write into a database that is missing here is refused, and not skipped', async () => {
-    const folder = folderWith('appendonly.aof', record('SET', 'a', 1) + record('MOVE', 'a', 20));
-    await expectRefused(folder, /MOVE: ERR DB index is out of range. Use the settings databases/);
+    const directory = directoryWith('appendonly.aof', record('SET', 'a', 1) + record('MOVE', 'a', 20));
+    await expectRefused(directory, /MOVE: ERR DB index is out of range. Use the settings databases/);
   });
 
   test('with the records of an atomic slot migration loads without the trimmed keys', async () => {
     const migration = record('CLUSTER', 'SYNCSLOTS', 'FINISH') + record('TRIMSLOTS', 'RANGES', 1, 0, 8000);
-    const server = await servers.start(skein(folderWith('appendonly.aof', record('MSET', 'a', 1, 'b', 2) + migration)));
+    const server = await servers.start(
+      skein(directoryWith('appendonly.aof', record('MSET', 'a', 1, 'b', 2) + migration)),
+    );
     expect(await (await server.connect()).must('KEYS', '*')).toEqual(['a']);
   });
 
-  async function expectRefused(folder: string, line: RegExp, options: Options = {}): Promise<void> {
-    const refused = servers.add(await ServerProcess.spawn(skein(folder, options)));
+  async function expectRefused(directory: string, line: RegExp, options: Options = {}): Promise<void> {
+    const refused = servers.add(await ServerProcess.spawn(skein(directory, options)));
     expect((await refused.exit()).code).toBe(1);
     expect(refused.log()).toMatch(line);
   }

@@ -17,10 +17,10 @@ describeWith(['redis-server'], 'libraries of functions', () => {
   const servers = new ServerGroup();
   afterEach(() => servers.removeAll());
 
-  const start = (command: ServerCommand, folder?: string, more: Options = {}) =>
+  const start = (command: ServerCommand, directory?: string, more: Options = {}) =>
     servers.start({
       command,
-      ...(folder === undefined ? {} : { folder }),
+      ...(directory === undefined ? {} : { directory }),
       options: { appendonly: 'no', save: '', 'enable-debug-command': 'yes', ...more },
       ...(command === SKEIN ? { skeinOptions: { workers: 2, shards: 3 } } : {}),
     });
@@ -57,7 +57,7 @@ describeWith(['redis-server'], 'libraries of functions', () => {
     expect(await client.must('SAVE')).toBe('OK');
     first.signal('SIGKILL');
     await first.exit();
-    await expectLibrary(await start(to, first.folder));
+    await expectLibrary(await start(to, first.directory));
   });
 
   test('outlive a kill and a rewrite of the journal', async () => {
@@ -66,7 +66,7 @@ describeWith(['redis-server'], 'libraries of functions', () => {
     await expectLibrary(first);
     first.signal('SIGKILL');
     await first.exit();
-    const second = await start(SKEIN, first.folder, { appendonly: 'yes' });
+    const second = await start(SKEIN, first.directory, { appendonly: 'yes' });
     await expectLibrary(second);
     const client = await second.connect();
     await client.must('BGREWRITEAOF');
@@ -76,7 +76,7 @@ describeWith(['redis-server'], 'libraries of functions', () => {
     });
     second.signal('SIGKILL');
     await second.exit();
-    await expectLibrary(await start(SKEIN, first.folder, { appendonly: 'yes' }));
+    await expectLibrary(await start(SKEIN, first.directory, { appendonly: 'yes' }));
   });
 
   test.each([false, true])(
@@ -93,7 +93,7 @@ describeWith(['redis-server'], 'libraries of functions', () => {
       }
       first.signal('SIGTERM');
       await first.exit();
-      await expectLibrary(await start(SKEIN, first.folder, { appendonly: 'yes' }));
+      await expectLibrary(await start(SKEIN, first.directory, { appendonly: 'yes' }));
     },
   );
 

@@ -83,19 +83,19 @@ const servers = new ServerGroup();
 afterEach(() => servers.removeAll());
 
 const SHARDS = 2;
-const skein = (options: Options, folder?: string): Promise<ServerProcess> =>
+const skein = (options: Options, directory?: string): Promise<ServerProcess> =>
   servers.start({
     command: SKEIN,
-    ...(folder === undefined ? {} : { folder }),
+    ...(directory === undefined ? {} : { directory }),
     options: { save: '', ...options },
     skeinOptions: { workers: 2, shards: SHARDS },
   });
 
 describe.skipIf(REDIS_8 === null)('streams of Redis 8.8', () => {
-  const redis = (options: Options, folder?: string): Promise<ServerProcess> =>
+  const redis = (options: Options, directory?: string): Promise<ServerProcess> =>
     servers.start({
       command: REDIS_8!,
-      ...(folder === undefined ? {} : { folder }),
+      ...(directory === undefined ? {} : { directory }),
       options: { save: '', ...options },
     });
 
@@ -108,7 +108,7 @@ describe.skipIf(REDIS_8 === null)('streams of Redis 8.8', () => {
     const leftOut = preamble === 'yes' ? LEFT_OUT : IN_COMMANDS;
     const expected = await statesIn(client, KEYS, leftOut);
     await stopped(server);
-    const loaded = await skein({ appendonly: 'yes' }, server.folder);
+    const loaded = await skein({ appendonly: 'yes' }, server.directory);
     expect(await statesIn(await loaded.connect(), KEYS, leftOut)).toEqual(expected);
   });
 
@@ -119,12 +119,12 @@ describe.skipIf(REDIS_8 === null)('streams of Redis 8.8', () => {
     const expected = await statesIn(client);
     await client.must('SAVE');
     await stopped(server);
-    const loaded = await skein({ appendonly: 'no' }, server.folder);
+    const loaded = await skein({ appendonly: 'no' }, server.directory);
     const own = await loaded.connect();
     expect(await statesIn(own)).toEqual(expected);
     await own.must('SAVE');
     await stopped(loaded);
-    const back = await redis({}, server.folder);
+    const back = await redis({}, server.directory);
     expect(await statesIn(await back.connect())).toEqual(expected);
   });
 
@@ -140,13 +140,13 @@ describe.skipIf(REDIS_8 === null)('streams of Redis 8.8', () => {
   });
 });
 
-/** The streams that another server finds in the folders of the shards. */
+/** The streams that another server finds in the directories of the shards. */
 async function loadedByShard(server: ServerProcess, command: ServerCommand, leftOut = LEFT_OUT): Promise<Reply[]> {
   const found = new Map<string, Reply>();
   for (let shard = 0; shard < SHARDS; shard++) {
     const stock = await servers.start({
       command,
-      folder: join(server.folder, 'appendonlydir'),
+      directory: join(server.directory, 'appendonlydir'),
       options: { appendonly: 'yes', appenddirname: `shard-${shard}`, save: '' },
     });
     const client = await stock.connect();

@@ -195,19 +195,19 @@ function fileOf(version: number): Buffer {
 
 describeWith(['redis-server'], 'files of old servers', () => {
   const servers = new ServerGroup();
-  const folders: string[] = [];
+  const directories: string[] = [];
   afterEach(async () => {
     await servers.removeAll();
-    for (const folder of folders.splice(0)) rmSync(folder, { recursive: true, force: true });
+    for (const directory of directories.splice(0)) rmSync(directory, { recursive: true, force: true });
   });
 
   test.each([2, 3, 6, 7, 9])('version %i', async (version) => {
     const stateIn = async (command: ServerCommand) => {
-      const folder = mkdtempSync(join(tmpdir(), 'skein-old-'));
-      folders.push(folder);
-      writeFileSync(join(folder, 'dump.rdb'), fileOf(version));
+      const directory = mkdtempSync(join(tmpdir(), 'skein-old-'));
+      directories.push(directory);
+      writeFileSync(join(directory, 'dump.rdb'), fileOf(version));
       const options = { 'enable-debug-command': 'yes' };
-      const server = await servers.start({ command, folder, options, skeinOptions: { workers: 2, shards: 3 } });
+      const server = await servers.start({ command, directory, options, skeinOptions: { workers: 2, shards: 3 } });
       const client = await server.connect();
       const deadlines = [await client.call('PEXPIRETIME', 'text seconds'), await client.call('PEXPIRETIME', 'text ms')];
       return { digest: await digestOf(server), deadlines, keys: Number(await client.must('DBSIZE')) };

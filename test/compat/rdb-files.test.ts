@@ -13,10 +13,10 @@ describeWith(['redis-server'], 'RDB files', () => {
   const servers = new ServerGroup();
   afterEach(() => servers.removeAll());
 
-  const start = (command: ServerCommand, folder?: string, more: Options = {}) =>
+  const start = (command: ServerCommand, directory?: string, more: Options = {}) =>
     servers.start({
       command,
-      ...(folder === undefined ? {} : { folder }),
+      ...(directory === undefined ? {} : { directory }),
       options: { appendonly: 'no', save: '', 'enable-debug-command': 'yes', ...more },
       ...(command === SKEIN ? { skeinOptions: { workers: 2, shards: 3 } } : {}),
     });
@@ -30,7 +30,7 @@ describeWith(['redis-server'], 'RDB files', () => {
     expect(await client.must('SAVE')).toBe('OK');
     first.signal('SIGKILL');
     await first.exit();
-    const second = await start(STOCK, first.folder);
+    const second = await start(STOCK, first.directory);
     expect(await digestOf(second)).toBe(expected);
   });
 
@@ -61,7 +61,7 @@ describeWith(['redis-server'], 'RDB files', () => {
     });
     server.signal('SIGKILL');
     await server.exit();
-    const second = await start(STOCK, server.folder);
+    const second = await start(STOCK, server.directory);
     expect(await digestOf(second)).toBe(expected);
   });
 
@@ -71,13 +71,13 @@ describeWith(['redis-server'], 'RDB files', () => {
     const expected = await digestOf(first);
     first.signal('SIGTERM');
     expect(await first.exit()).toEqual({ code: 0, signal: null });
-    const second = await start(SKEIN, first.folder, { save: [3600, 1000] });
+    const second = await start(SKEIN, first.directory, { save: [3600, 1000] });
     expect(await digestOf(second)).toBe(expected);
     const client = await second.connect();
     await client.must('FLUSHALL');
     client.send('SHUTDOWN NOSAVE\r\n');
     expect(await second.exit()).toEqual({ code: 0, signal: null });
-    const third = await start(SKEIN, first.folder);
+    const third = await start(SKEIN, first.directory);
     expect(await digestOf(third)).toBe(expected);
   });
 
@@ -96,12 +96,12 @@ describeWith(['redis-server'], 'RDB files', () => {
     // the journal is off: what was written is there for a start with it
     await client.must('CONFIG', 'SET', 'rdb-key-save-delay', 10_000_000);
     await client.must('BGSAVE');
-    const working = join(server.folder, `temp-${server.pid}.rdb`);
+    const working = join(server.directory, `temp-${server.pid}.rdb`);
     await waitUntil('the file that is written', () => existsSync(working));
     server.signal('SIGTERM');
     expect((await server.exit()).code).toBe(0);
     expect(existsSync(working)).toBe(false);
-    const again = await start(SKEIN, server.folder, { appendonly: 'yes', 'rdb-key-save-delay': 0 });
+    const again = await start(SKEIN, server.directory, { appendonly: 'yes', 'rdb-key-save-delay': 0 });
     expect(await (await again.connect()).must('DBSIZE')).toBe(2);
   });
 
@@ -112,9 +112,9 @@ describeWith(['redis-server'], 'RDB files', () => {
     await client.must('SAVE');
     server.signal('SIGKILL');
     await server.exit();
-    const path = join(server.folder, 'dump.rdb');
+    const path = join(server.directory, 'dump.rdb');
     writeFileSync(path, 'REDIS0010 this is no database at all');
-    const second = await start(SKEIN, server.folder).catch((error: unknown) => String(error));
+    const second = await start(SKEIN, server.directory).catch((error: unknown) => String(error));
     expect(String(second)).toContain('dump.rdb is damaged at byte');
   });
 });

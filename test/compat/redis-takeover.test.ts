@@ -32,21 +32,21 @@ describeWith(['redis-server'], 'the files of a Redis server', () => {
   const servers = new ServerGroup();
   afterEach(() => servers.removeAll());
 
-  const startStock = (options: Options, folder?: string): Promise<ServerProcess> =>
+  const startStock = (options: Options, directory?: string): Promise<ServerProcess> =>
     servers.start({
       command: STOCK,
-      ...(folder === undefined ? {} : { folder }),
+      ...(directory === undefined ? {} : { directory }),
       options: { save: '', 'enable-debug-command': 'yes', ...options },
     });
 
-  const skein = (folder: string, options: Options = {}) => ({
+  const skein = (directory: string, options: Options = {}) => ({
     command: SKEIN,
-    folder,
+    directory,
     options: { appendonly: 'yes', 'enable-debug-command': 'yes', ...options },
     skeinOptions: { workers: 2, shards: 3 },
   });
 
-  /** A Redis server with data in base and increments, stopped. Its folder, and the digest of what it held. */
+  /** A Redis server with data in base and increments, stopped. Its directory, and the digest of what it held. */
   async function redisData(options: Options = {}): Promise<{ server: ServerProcess; digest: string }> {
     const server = await startStock({ appendonly: 'yes', ...options });
     await fill(server);
@@ -65,9 +65,9 @@ describeWith(['redis-server'], 'the files of a Redis server', () => {
   }
 
   /** Contents of the files that Redis wrote. */
-  function redisFiles(folder: string): Map<string, string> {
+  function redisFiles(directory: string): Map<string, string> {
     const files = new Map<string, string>();
-    for (const place of [folder, join(folder, 'appendonlydir')])
+    for (const place of [directory, join(directory, 'appendonlydir')])
       for (const name of existsSync(place) ? readdirSync(place) : [])
         if (/^(appendonly|dump)/.test(name) && statSync(join(place, name)).isFile())
           files.set(join(place, name), readFileSync(join(place, name), 'latin1'));
@@ -75,17 +75,17 @@ describeWith(['redis-server'], 'the files of a Redis server', () => {
   }
 
   /** Starts Skein there twice: both hold what Redis held, and Redis's files are what they were. */
-  async function expectTakenOver(folder: string, digest: string): Promise<void> {
-    const before = redisFiles(folder);
-    const server = await servers.start(skein(folder));
+  async function expectTakenOver(directory: string, digest: string): Promise<void> {
+    const before = redisFiles(directory);
+    const server = await servers.start(skein(directory));
     expect(server.log()).toMatch(/Data taken over: \d+ keys in 3 shards/);
     expect(await digestOf(server)).toBe(digest);
     const client = await server.connect();
     await client.must('SET', 'after', '1');
     const after = await digestOf(server);
     await server.kill();
-    expect(redisFiles(folder)).toEqual(before);
-    const again = await servers.start(skein(folder));
+    expect(redisFiles(directory)).toEqual(before);
+    const again = await servers.start(skein(directory));
     expect(again.log()).not.toMatch(/taken over/);
     expect(await digestOf(again)).toBe(after);
     await again.kill();
@@ -96,18 +96,18 @@ describeWith(['redis-server'], 'the files of a Redis server', () => {
     ['a base of records and an increment', { 'aof-use-rdb-preamble': 'no' }],
   ])('%s', async (_, options) => {
     const { server, digest } = await redisData(options);
-    await expectTakenOver(server.folder, digest);
+    await expectTakenOver(server.directory, digest);
   });
 
   test('the single file of servers before Redis 7: records behind an RDB preamble', async () => {
     const { server, digest } = await redisData();
     const part = (end: string): Buffer => {
-      const name = readdirSync(join(server.folder, 'appendonlydir')).find((file) => file.endsWith(end));
-      return readFileSync(join(server.folder, 'appendonlydir', String(name)));
+      const name = readdirSync(join(server.directory, 'appendonlydir')).find((file) => file.endsWith(end));
+      return readFileSync(join(server.directory, 'appendonlydir', String(name)));
     };
-    writeFileSync(join(server.folder, 'appendonly.aof'), Buffer.concat([part('.base.rdb'), part('.incr.aof')]));
-    rmSync(join(server.folder, 'appendonlydir'), { recursive: true });
-    await expectTakenOver(server.folder, digest);
+    writeFileSync(join(server.directory, 'appendonly.aof'), Buffer.concat([part('.base.rdb'), part('.incr.aof')]));
+    rmSync(join(server.directory, 'appendonlydir'), { recursive: true });
+    await expectTakenOver(server.directory, digest);
   });
 
   test('a snapshot, where there is no append-only file', async () => {
@@ -116,24 +116,24 @@ describeWith(['redis-server'], 'the files of a Redis server', () => {
     const digest = await digestOf(server);
     await (await server.connect()).must('SAVE');
     await server.kill();
-    await expectTakenOver(server.folder, digest);
+    await expectTakenOver(server.directory, digest);
   });
 
   test('a torn end is left out with a warning, or refused; damage is refused; nothing is changed', async () => {
     const { server, digest } = await redisData();
-    const folder = join(server.folder, 'appendonlydir');
-    const increment = join(folder, String(readdirSync(folder).find((name) => name.endsWith('.incr.aof'))));
+    const directory = join(server.directory, 'appendonlydir');
+    const increment = join(directory, String(readdirSync(directory).find((name) => name.endsWith('.incr.aof'))));
     const { size } = statSync(increment);
     writeFileSync(increment, '*3\r\n$3\r\nSET\r\n$1', { flag: 'a' });
-    const before = redisFiles(server.folder);
+    const before = redisFiles(server.directory);
 
-    const refused = servers.add(await ServerProcess.spawn(skein(server.folder, { 'aof-load-truncated': 'no' })));
+    const refused = servers.add(await ServerProcess.spawn(skein(server.directory, { 'aof-load-truncated': 'no' })));
     expect((await refused.exit()).code).toBe(1);
     expect(refused.log()).toContain(`Unexpected end of file reading the append only file ${increment}: 15 bytes`);
 
-    const copy = join(server.folder, 'copy');
-    cpSync(folder, join(copy, 'appendonlydir'), { recursive: true });
-    const inCopy = increment.replace(folder, join(copy, 'appendonlydir'));
+    const copy = join(server.directory, 'copy');
+    cpSync(directory, join(copy, 'appendonlydir'), { recursive: true });
+    const inCopy = increment.replace(directory, join(copy, 'appendonlydir'));
     truncateSync(inCopy, size);
     writeFileSync(inCopy, '!!!\r\n', { flag: 'a' });
     const damaged = servers.add(await ServerProcess.spawn(skein(copy)));
@@ -141,41 +141,43 @@ describeWith(['redis-server'], 'the files of a Redis server', () => {
     expect(damaged.log()).toContain(`${inCopy} is damaged at byte ${size}: Bad file format`);
     expect(existsSync(join(copy, 'appendonlydir', 'skein.manifest'))).toBe(false);
 
-    const loaded = await servers.start(skein(server.folder));
+    const loaded = await servers.start(skein(server.directory));
     expect(await digestOf(loaded)).toBe(digest);
     expect(loaded.log()).toContain(`${increment}: 15 bytes from byte ${size} on are a torn write`);
-    expect(redisFiles(server.folder)).toEqual(before);
+    expect(redisFiles(server.directory)).toEqual(before);
   });
 
   test('that have changed since they were taken over stop the start, or are loaded anew where that is wished', async () => {
     const { server, digest } = await redisData();
-    const first = await servers.start(skein(server.folder));
+    const first = await servers.start(skein(server.directory));
     await (await first.connect()).must('SET', 'of skein', '1');
     await first.kill();
-    const back = await startStock({ appendonly: 'yes' }, server.folder);
+    const back = await startStock({ appendonly: 'yes' }, server.directory);
     expect(await digestOf(back)).toBe(digest);
     await (await back.connect()).must('SET', 'of redis', '1');
     const changed = await digestOf(back);
     await back.kill();
-    const refused = servers.add(await ServerProcess.spawn(skein(server.folder)));
+    const refused = servers.add(await ServerProcess.spawn(skein(server.directory)));
     expect((await refused.exit()).code).toBe(1);
     expect(refused.log()).toMatch(/are not those that were taken over/);
-    const anew = await servers.start(skein(server.folder, { 'changed-redis-files': 'load' }));
+    const anew = await servers.start(skein(server.directory, { 'changed-redis-files': 'load' }));
     expect(await digestOf(anew)).toBe(changed);
-    expect(readdirSync(join(server.folder, 'appendonlydir')).filter((name) => /^skein-old-/.test(name)).length).toBe(1);
+    expect(readdirSync(join(server.directory, 'appendonlydir')).filter((name) => /^skein-old-/.test(name)).length).toBe(
+      1,
+    );
   });
 
   test('stay where the journal is switched on beside them', async () => {
     const { server } = await redisData();
-    const before = redisFiles(server.folder);
-    const without = await servers.start(skein(server.folder, { appendonly: 'no' }));
+    const before = redisFiles(server.directory);
+    const without = await servers.start(skein(server.directory, { appendonly: 'no' }));
     const client = await without.connect();
     await client.must('SET', 'only', '1');
     await client.must('CONFIG', 'SET', 'appendonly', 'yes');
     await client.must('SET', 'second', '2');
     await without.kill();
-    expect(redisFiles(server.folder)).toEqual(before);
-    const again = await servers.start(skein(server.folder));
+    expect(redisFiles(server.directory)).toEqual(before);
+    const again = await servers.start(skein(server.directory));
     expect(await (await again.connect()).must('DBSIZE')).toBe(2);
   });
 });

@@ -1,6 +1,6 @@
 /**
  * Whatever random commands of all types leave behind, the journal holds: a restart after kill -9, a rewrite of the journal, and a
- * stock redis-server that loads each shard's folder come to the same digests.
+ * stock redis-server that loads each shard's directory come to the same digests.
  */
 import { join } from 'node:path';
 import fc from 'fast-check';
@@ -116,7 +116,7 @@ describeWith(['redis-server'], 'what random commands leave behind', () => {
     expect(await digestOf(client)).toBe(whole);
 
     await server.kill();
-    await expectStockLoads(server.folder, expected);
+    await expectStockLoads(server.directory, expected);
 
     server = servers.add(await server.restart());
     const again = await server.connect();
@@ -127,17 +127,17 @@ describeWith(['redis-server'], 'what random commands leave behind', () => {
       return info.includes('aof_rewrite_in_progress:0') && info.includes('aof_last_bgrewrite_status:ok');
     });
     await server.kill();
-    await expectStockLoads(server.folder, expected);
+    await expectStockLoads(server.directory, expected);
     server = servers.add(await server.restart());
     expect(await digestsOf(server)).toEqual(expected);
   });
 
-  async function expectStockLoads(folder: string, expected: Map<string, string>): Promise<void> {
+  async function expectStockLoads(directory: string, expected: Map<string, string>): Promise<void> {
     const loaded = new Map<string, string>();
     for (let shard = 0; shard < SHARDS; shard++) {
       const stock = await servers.start({
         command: STOCK,
-        folder: join(folder, 'appendonlydir'),
+        directory: join(directory, 'appendonlydir'),
         options: { appendonly: 'yes', appenddirname: `shard-${shard}`, 'enable-debug-command': 'yes' },
       });
       for (const [key, digest] of await digestsOf(stock)) loaded.set(key, digest);

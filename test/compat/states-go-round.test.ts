@@ -29,7 +29,7 @@ import {
 } from '../unit/storage/files/stored-state.ts';
 
 const RUNS = Number(process.env['STORED_STATE_RUNS'] ?? 40);
-const MOST_COMMANDS = 40;
+const MAX_COMMANDS = 40;
 const WITH_DEBUG = { 'enable-debug-command': 'yes' };
 /** 7.2 knows better how far a group is behind. */
 const OPEN_FIELDS: ReadonlySet<Reply> = new Set([...LEFT_OUT, 'lag', ...FIELDS_OF_REDIS_8]);
@@ -63,7 +63,7 @@ describeWith(['redis-server'], 'files of random states', () => {
     skein = new InProcess({ shards: 3, settings: WITH_DEBUG });
     stock = await servers.start({ command: STOCK, options: WITH_DEBUG });
     client = await stock.connect();
-    file = join(stock.folder, 'dump.rdb');
+    file = join(stock.directory, 'dump.rdb');
   });
   afterAll(() => servers.removeAll());
 
@@ -104,7 +104,7 @@ describeWith(['redis-server'], 'files of random states', () => {
   }
 
   test('go from stock to Skein and from Skein to stock', { timeout: 3_600_000 }, async () => {
-    const commands = stateCommands(MOST_COMMANDS, { newerCommands: false, newerStates: false });
+    const commands = stateCommands(MAX_COMMANDS, { newerCommands: false, newerStates: false });
     const property = fc.asyncProperty(commands, fc.constantFrom(...LIMITS), async (words, limits) => {
       // one at a time: 7.0 does not know all of them
       await client.pipeline(limits.flatMap((name, i) => (i % 2 === 0 ? [['CONFIG', 'SET', name, limits[i + 1]]] : [])));

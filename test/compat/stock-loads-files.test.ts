@@ -1,4 +1,4 @@
-/** The promise of docs/internals/formats.md: a shard's folder is an append-only folder that stock Redis loads and its tools accept. */
+/** The promise of docs/internals/formats.md: a shard's directory is an append-only directory that stock Redis loads and its tools accept. */
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
@@ -40,11 +40,11 @@ describeWith(['redis-server', 'redis-check-aof'], 'stock Redis and the files of 
 
     const loaded = new Map<string, string>();
     for (let shard = 0; shard < SHARDS; shard++) {
-      const tool = spawnSync('redis-check-aof', [lastIncrement(server.folder, shard)], { encoding: 'utf8' });
+      const tool = spawnSync('redis-check-aof', [lastIncrement(server.directory, shard)], { encoding: 'utf8' });
       expect(tool.stdout, tool.stdout).toMatch(/is valid/);
       const stock = await servers.start({
         command: STOCK,
-        folder: join(server.folder, 'appendonlydir'),
+        directory: join(server.directory, 'appendonlydir'),
         options: { appendonly: 'yes', appenddirname: `shard-${shard}` },
       });
       for (const [key, value] of await contentsOf(stock)) loaded.set(key, value);

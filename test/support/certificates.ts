@@ -84,9 +84,9 @@ export function makeCertificate(name: string, issuer?: Certificate, kind: 'ec' |
 }
 
 /** Writes `<name>.crt` and `<name>.key`. Returns their paths. */
-export function writeCertificate(folder: string, { name, cert, key }: Certificate): { cert: string; key: string } {
-  mkdirSync(folder, { recursive: true });
-  const paths = { cert: join(folder, `${name}.crt`), key: join(folder, `${name}.key`) };
+export function writeCertificate(directory: string, { name, cert, key }: Certificate): { cert: string; key: string } {
+  mkdirSync(directory, { recursive: true });
+  const paths = { cert: join(directory, `${name}.crt`), key: join(directory, `${name}.key`) };
   writeFileSync(paths.cert, cert);
   writeFileSync(paths.key, key);
   return paths;

@@ -10,7 +10,7 @@ const FIRST_PORT = 12_000;
 const BLOCK_PORTS = 50;
 const BLOCKS = 100;
 /** A process that has used all ports of this many blocks begins again with its first port. */
-const MOST_OWN_BLOCKS = 4;
+const MAX_OWN_BLOCKS = 4;
 
 /** Null: the port is taken. */
 function listen(port: number): Promise<net.Server | null> {
@@ -37,9 +37,9 @@ let tried = 0;
 
 /** A port on which nobody listens, and which no other test process gets. */
 export async function freePort(): Promise<number> {
-  for (let i = 0; i < MOST_OWN_BLOCKS * BLOCK_PORTS; i++) {
+  for (let i = 0; i < MAX_OWN_BLOCKS * BLOCK_PORTS; i++) {
     const place = tried++;
-    const block = Math.floor(place / BLOCK_PORTS) % MOST_OWN_BLOCKS;
+    const block = Math.floor(place / BLOCK_PORTS) % MAX_OWN_BLOCKS;
     const port = (await (ownBlocks[block] ??= claimBlock())) + (place % BLOCK_PORTS);
     const probe = await listen(port);
     if (probe === null) continue;
@@ -52,7 +52,7 @@ export async function freePort(): Promise<number> {
 /** The first of `count` such ports in a row. */
 export async function freePorts(count: number): Promise<number> {
   let first = await freePort();
-  for (let last = first, i = 0; i < MOST_OWN_BLOCKS * BLOCK_PORTS; i++) {
+  for (let last = first, i = 0; i < MAX_OWN_BLOCKS * BLOCK_PORTS; i++) {
     if (last - first + 1 === count) return first;
     const port = await freePort();
     if (port !== last + 1) first = port;

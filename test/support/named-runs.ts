@@ -1,6 +1,6 @@
 /** Lists shell commands by name, or runs one of them. `npm run test:long` and `npm run bench` are made of it. */
 import { spawnSync } from 'node:child_process';
-import { PROJECT_FOLDER } from './server-command.ts';
+import { PROJECT_DIRECTORY } from './server-command.ts';
 
 export type NamedRuns = Readonly<Record<string, readonly [about: string, command: string]>>;
 
@@ -8,7 +8,7 @@ export type NamedRuns = Readonly<Record<string, readonly [about: string, command
 export function runNamed(script: string, runs: NamedRuns): number {
   const [name, ...args] = process.argv.slice(2);
   if (name !== undefined && Object.hasOwn(runs, name)) {
-    const options = { cwd: PROJECT_FOLDER, stdio: 'inherit' } as const;
+    const options = { cwd: PROJECT_DIRECTORY, stdio: 'inherit' } as const;
     return spawnSync('sh', ['-c', `${runs[name][1]} "$@"`, name, ...args], options).status ?? 1;
   }
   if (name !== undefined) console.error(`There is nothing called ${name}.`);

@@ -40,11 +40,11 @@ function testedVersions(versions: readonly string[]): string[] {
 
 /** The path of a program. */
 function install(version: string): string {
-  const folder = join(INSTALLED, version);
-  const program = join(folder, 'node_modules/.bin/node');
+  const directory = join(INSTALLED, version);
+  const program = join(directory, 'node_modules/.bin/node');
   if (existsSync(program)) return program;
-  mkdirSync(folder, { recursive: true });
-  execFileSync('npm', ['install', '--no-audit', '--no-fund', '--prefix', folder, `node@${version}`], {
+  mkdirSync(directory, { recursive: true });
+  execFileSync('npm', ['install', '--no-audit', '--no-fund', '--prefix', directory, `node@${version}`], {
     stdio: 'inherit',
   });
   return program;

@@ -4,7 +4,7 @@
  *
  *   'SKEIN_PLANTED src/engine/dispatch/executor.ts'='…' node --import /absolute/path/of/test/faults/plant.ts src/main.ts
  *
- * The path must be absolute, for the server changes its folder before it starts threads.
+ * The path must be absolute, for the server changes its directory before it starts threads.
  */
 import { registerHooks } from 'node:module';
 

@@ -4,12 +4,12 @@ import { stripTypeScriptTypes } from 'node:module';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { PROJECT_FOLDER, SKEIN, SKEIN_FROM_SOURCE } from './server-command.ts';
+import { PROJECT_DIRECTORY, SKEIN, SKEIN_FROM_SOURCE } from './server-command.ts';
 import type { StartOptions } from './server-process.ts';
 
 /** A fault: `text`, which stands exactly once in a source file, gives way to `replacement`. */
 export interface Plant {
-  /** From the project's folder. */
+  /** From the project's directory. */
   readonly file: string;
   readonly text: string;
   readonly replacement: string;
@@ -33,7 +33,7 @@ function replaced(source: string, { file, text, replacement }: Plant): string {
 
 /** The module with its faults, as JavaScript: else each thread of each server would load the compiler for it, which takes it longest. */
 function plantedModule(file: string, plants: readonly Plant[]): [string, string] {
-  const source = readFileSync(join(PROJECT_FOLDER, file), 'utf8');
+  const source = readFileSync(join(PROJECT_DIRECTORY, file), 'utf8');
   return [`SKEIN_PLANTED ${file}`, stripTypeScriptTypes(plants.reduce(replaced, source))];
 }
 

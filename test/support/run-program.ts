@@ -1,6 +1,6 @@
 /** Programs that tests run as a user does. */
 import { spawn } from 'node:child_process';
-import { PATIENCE_MS, within } from './wait-until.ts';
+import { TIMEOUT_MS, within } from './wait-until.ts';
 
 export interface Finished {
   readonly code: number | null;
@@ -28,5 +28,5 @@ export function run(
       resolve({ code, stdout: Buffer.concat(out).toString('latin1'), stderr: Buffer.concat(err).toString('latin1') }),
     );
   });
-  return within(`${program} ${args.join(' ')}`, finished, 2 * PATIENCE_MS).finally(() => child.kill('SIGKILL'));
+  return within(`${program} ${args.join(' ')}`, finished, 2 * TIMEOUT_MS).finally(() => child.kill('SIGKILL'));
 }

@@ -14,28 +14,28 @@ import { SKEIN_FROM_SOURCE } from './server-command.ts';
 import { ServerProcess, type StartOptions } from './server-process.ts';
 
 const PROJECT = fileURLToPath(new URL('../../', import.meta.url));
-/** Below node_modules, so that packages are found from there. One folder per content: runs at the same time may differ. */
+/** Below node_modules, so that packages are found from there. One directory per content: runs at the same time may differ. */
 const HOME = join(PROJECT, 'node_modules/.cache/skein-bundles');
 const KEPT_MS = 24 * 3600 * 1000;
 
 /** The entry's path. */
 export async function bundleServer(): Promise<string> {
   const files = [...(await bundle()), { name: 'package.json', text: '{ "type": "module" }\n' }];
-  const folder = join(HOME, createHash('sha256').update(JSON.stringify(files)).digest('hex').slice(0, 16));
-  if (!existsSync(folder)) place(folder, files);
-  dropOld(folder);
-  return join(folder, 'src/main.js');
+  const directory = join(HOME, createHash('sha256').update(JSON.stringify(files)).digest('hex').slice(0, 16));
+  if (!existsSync(directory)) place(directory, files);
+  dropOld(directory);
+  return join(directory, 'src/main.js');
 }
 
 /** As a whole, or somebody else has been faster. */
-function place(folder: string, files: readonly BuiltFile[]): void {
-  const making = `${folder}.${process.pid}`;
+function place(directory: string, files: readonly BuiltFile[]): void {
+  const making = `${directory}.${process.pid}`;
   writeBundle(making, files);
   try {
-    renameSync(making, folder);
+    renameSync(making, directory);
   } catch (error) {
     rmSync(making, { recursive: true });
-    if (!existsSync(folder)) throw error;
+    if (!existsSync(directory)) throw error;
   }
 }
 
@@ -43,8 +43,8 @@ function dropOld(used: string): void {
   const now = Date.now();
   utimesSync(used, now / 1000, now / 1000);
   for (const name of readdirSync(HOME)) {
-    const folder = join(HOME, name);
-    if (now - statSync(folder).mtimeMs > KEPT_MS) rmSync(folder, { recursive: true, force: true });
+    const directory = join(HOME, name);
+    if (now - statSync(directory).mtimeMs > KEPT_MS) rmSync(directory, { recursive: true, force: true });
   }
 }
 

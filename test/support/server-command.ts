@@ -17,7 +17,7 @@ export interface ServerCommand {
   readonly args: readonly string[];
 }
 
-export const PROJECT_FOLDER = fileURLToPath(new URL('../../', import.meta.url));
+export const PROJECT_DIRECTORY = fileURLToPath(new URL('../../', import.meta.url));
 
 export const STOCK: ServerCommand = { kind: 'stock', program: 'redis-server', args: [] };
 
@@ -34,7 +34,7 @@ export function referenceServer(name: ReferenceName): ServerCommand | null {
 export const SKEIN_FROM_SOURCE: ServerCommand = {
   kind: 'skein',
   program: process.execPath,
-  args: [`${PROJECT_FOLDER}src/main.ts`],
+  args: [`${PROJECT_DIRECTORY}src/main.ts`],
 };
 const bundle = process.env['SKEIN_BUNDLE'];
 /** From the same sources, put together for this run (server-bundle.ts). */

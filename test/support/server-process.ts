@@ -1,5 +1,5 @@
 /**
- * Starts a server on a free port in a folder of its own, waits until it serves, and never leaves it behind:
+ * Starts a server on a free port in a directory of its own, waits until it serves, and never leaves it behind:
  * it dies with the test process, whichever way that ends.
  */
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
@@ -9,8 +9,8 @@ import { join } from 'node:path';
 import { hugePagesOnRequest } from '../../src/env/huge-pages.ts';
 import { freePort } from './free-port.ts';
 import { RespClient } from './resp-client.ts';
-import { PROJECT_FOLDER, type ServerCommand } from './server-command.ts';
-import { PATIENCE_MS, within } from './wait-until.ts';
+import { PROJECT_DIRECTORY, type ServerCommand } from './server-command.ts';
+import { TIMEOUT_MS, within } from './wait-until.ts';
 
 export { freePort };
 
@@ -25,8 +25,8 @@ export interface StartOptions {
   readonly skeinOptions?: Options;
   /** Contents of a configuration file given as first argument. */
   readonly config?: string;
-  /** An existing folder to run in; it stays. Without it a new one is made, and removed at the end. */
-  readonly folder?: string;
+  /** An existing directory to run in; it stays. Without it a new one is made, and removed at the end. */
+  readonly directory?: string;
   readonly port?: number;
   readonly env?: Readonly<Record<string, string>>;
   /** Options of node itself (`--import …`), before the program's first argument. Skein only. */
@@ -66,23 +66,23 @@ const DEATH_WRAP =
 
 export class ServerProcess {
   readonly port: number;
-  readonly folder: string;
+  readonly directory: string;
   /** Milliseconds from the start to `Ready to accept`; 0 while it did not come. */
   readyMs = 0;
   private readonly start: StartOptions;
   private readonly child: ChildProcess;
   private readonly ended: Promise<Exit>;
-  private readonly ownsFolder: boolean;
+  private readonly ownsDirectory: boolean;
   private output = '';
 
-  private constructor(start: StartOptions, port: number, folder: string) {
+  private constructor(start: StartOptions, port: number, directory: string) {
     this.start = start;
     this.port = port;
-    this.folder = folder;
-    this.ownsFolder = start.folder === undefined;
-    const [program, args] = commandLine(start, port, folder);
+    this.directory = directory;
+    this.ownsDirectory = start.directory === undefined;
+    const [program, args] = commandLine(start, port, directory);
     this.child = spawn(program, args, {
-      cwd: folder,
+      cwd: directory,
       env: environmentOf(start),
       stdio: ['ignore', 'pipe', 'pipe'],
     });
@@ -116,8 +116,8 @@ export class ServerProcess {
 
   /** Starts without waiting, for tests of servers that refuse to start. */
   static async spawn(start: StartOptions): Promise<ServerProcess> {
-    const folder = start.folder ?? mkdtempSync(join(tmpdir(), 'skein-test-'));
-    return new ServerProcess(start, start.port ?? (await freePort()), folder);
+    const directory = start.directory ?? mkdtempSync(join(tmpdir(), 'skein-test-'));
+    return new ServerProcess(start, start.port ?? (await freePort()), directory);
   }
 
   /** False: it ended, or did not say `Ready to accept` in time. */
@@ -135,7 +135,7 @@ export class ServerProcess {
       this.ended.then(() => resolve(false));
     });
     try {
-      return await within('Ready to accept', ready, this.start.readyWithinMs ?? PATIENCE_MS);
+      return await within('Ready to accept', ready, this.start.readyWithinMs ?? TIMEOUT_MS);
     } catch {
       return false;
     }
@@ -159,11 +159,11 @@ export class ServerProcess {
   }
 
   /** Resolves when the process has ended by itself or by a signal. */
-  exit(withinMs = PATIENCE_MS): Promise<Exit> {
+  exit(withinMs = TIMEOUT_MS): Promise<Exit> {
     return within(`end of the server\n${this.output.slice(-2000)}`, this.ended, withinMs);
   }
 
-  /** SIGTERM, a clean end, and the folder removed if it was made here. */
+  /** SIGTERM, a clean end, and the directory removed if it was made here. */
   async stop(): Promise<Exit> {
     this.child.kill('SIGTERM');
     try {
@@ -173,7 +173,7 @@ export class ServerProcess {
     }
   }
 
-  /** SIGKILL; the folder stays, for a restart. */
+  /** SIGKILL; the directory stays, for a restart. */
   async kill(): Promise<Exit> {
     this.child.kill('SIGKILL');
     return this.exit();
@@ -189,16 +189,16 @@ export class ServerProcess {
     this.child.kill(signal);
   }
 
-  /** A new process on the same folder and port with the same options, some of them changed. */
+  /** A new process on the same directory and port with the same options, some of them changed. */
   restart(changes: Partial<StartOptions> = {}): Promise<ServerProcess> {
-    return ServerProcess.start({ ...this.start, folder: this.folder, port: this.port, ...changes });
+    return ServerProcess.start({ ...this.start, directory: this.directory, port: this.port, ...changes });
   }
 
-  /** Kills it if it still runs, and removes the folder if it was made here. */
+  /** Kills it if it still runs, and removes the directory if it was made here. */
   async remove(): Promise<void> {
     this.child.kill('SIGKILL');
     await this.ended;
-    if (this.ownsFolder) rmSync(this.folder, { recursive: true, force: true });
+    if (this.ownsDirectory) rmSync(this.directory, { recursive: true, force: true });
   }
 
   private collect(text: string): void {
@@ -231,23 +231,23 @@ function environmentOf({ command, env, startsOver }: StartOptions): NodeJS.Proce
   return { ...inherited, ...(prepared ? PREPARED : {}), ...env };
 }
 
-function commandLine(start: StartOptions, port: number, folder: string): [string, string[]] {
+function commandLine(start: StartOptions, port: number, directory: string): [string, string[]] {
   const { command } = start;
   const skein = command.kind === 'skein';
   const args = [...(skein ? (start.nodeOptions ?? []) : []), ...command.args.map((arg) => fromProject(arg))];
   if (start.config !== undefined) {
-    const file = join(folder, 'server.conf');
+    const file = join(directory, 'server.conf');
     writeFileSync(file, start.config);
     args.push(file);
   }
   const options = { ...QUIET, ...(skein ? SPREAD : {}), ...start.options, ...(skein ? start.skeinOptions : {}) };
-  args.push('--port', String(port), '--bind', '127.0.0.1', '--dir', folder);
+  args.push('--port', String(port), '--bind', '127.0.0.1', '--dir', directory);
   for (const [name, value] of Object.entries(options)) args.push(`--${name}`, ...[value].flat().map(String));
   return DEATH_WRAP ? ['/usr/bin/setpriv', ['--pdeathsig', 'KILL', command.program, ...args]] : [command.program, args];
 }
 
-/** The process runs in its own folder: files of the project are named from the project's folder. */
+/** The process runs in its own directory: files of the project are named from the project's directory. */
 function fromProject(arg: string): string {
-  const inProject = join(PROJECT_FOLDER, arg);
+  const inProject = join(PROJECT_DIRECTORY, arg);
   return !arg.startsWith('-') && existsSync(inProject) ? inProject : arg;
 }

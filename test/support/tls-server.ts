@@ -8,20 +8,20 @@ import { makeCertificate, writeCertificate } from './certificates.ts';
 import { RespClient } from './resp-client.ts';
 import { freePort, type Options } from './server-process.ts';
 
-const folder = mkdtempSync(join(tmpdir(), 'skein-certificates-'));
-process.on('exit', () => rmSync(folder, { recursive: true, force: true }));
+const directory = mkdtempSync(join(tmpdir(), 'skein-certificates-'));
+process.on('exit', () => rmSync(directory, { recursive: true, force: true }));
 
 export const AUTHORITY = makeCertificate('authority');
 export const CLIENT = makeCertificate('client', AUTHORITY);
 /** Paths of certificates and keys. */
 export const FILES = {
-  authority: writeCertificate(folder, AUTHORITY),
-  client: writeCertificate(folder, CLIENT),
-  server: writeCertificate(folder, makeCertificate('server', AUTHORITY)),
+  authority: writeCertificate(directory, AUTHORITY),
+  client: writeCertificate(directory, CLIENT),
+  server: writeCertificate(directory, makeCertificate('server', AUTHORITY)),
   /** For servers with RSA keys. */
-  rsa: writeCertificate(folder, makeCertificate('rsa', AUTHORITY, 'rsa')),
+  rsa: writeCertificate(directory, makeCertificate('rsa', AUTHORITY, 'rsa')),
   /** Another authority, which the servers do not know. */
-  stranger: writeCertificate(folder, makeCertificate('stranger')),
+  stranger: writeCertificate(directory, makeCertificate('stranger')),
 };
 
 /** Settings of a server with a TLS port. As in Redis, clients need a certificate. */

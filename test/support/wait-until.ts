@@ -4,13 +4,13 @@
 import { setTimeout as pause } from 'node:timers/promises';
 
 /** How long tests wait for what must come. On a busy machine even the start of a server can take 15 s. */
-export const PATIENCE_MS = 45_000;
+export const TIMEOUT_MS = 45_000;
 
 /** Resolves once `condition` holds; throws with `what` after `withinMs`. Asks again every `everyMs`. */
 export async function waitUntil(
   what: string,
   condition: () => boolean | Promise<boolean>,
-  withinMs = PATIENCE_MS,
+  withinMs = TIMEOUT_MS,
   everyMs = 5,
 ): Promise<void> {
   const deadline = performance.now() + withinMs;

@@ -2,13 +2,13 @@
 import { spawnSync } from 'node:child_process';
 import { NO_FEATURES } from './feature-lists.ts';
 import { planted } from './planted-server.ts';
-import { PROJECT_FOLDER } from './server-command.ts';
+import { PROJECT_DIRECTORY } from './server-command.ts';
 
 /** Tests that start their servers by `serverUnderTest`, and use no command of a feature. */
 const FILES = ['test/e2e/applications', 'test/e2e/checkers', 'test/e2e/differential', 'test/e2e/clients'];
 
 const { nodeOptions, env } = planted([NO_FEATURES]);
-const server = [process.execPath, ...nodeOptions, `${PROJECT_FOLDER}src/main.ts`].join(' ');
+const server = [process.execPath, ...nodeOptions, `${PROJECT_DIRECTORY}src/main.ts`].join(' ');
 const { status } = spawnSync('vitest', ['run', ...FILES, ...process.argv.slice(2)], {
   stdio: 'inherit',
   env: { ...process.env, ...env, SERVER_UNDER_TEST: server },

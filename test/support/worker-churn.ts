@@ -4,7 +4,7 @@ import { ConnectionLost, type RespClient } from './resp-client.ts';
 import type { ServerProcess } from './server-process.ts';
 import { pauseFor, waitUntil } from './wait-until.ts';
 
-const MOST_WORKERS = 3;
+const MAX_WORKERS = 3;
 const MOVES_PER_STEP = 20;
 
 export async function infoNumber(client: RespClient, field: string): Promise<number> {
@@ -53,14 +53,14 @@ export class WorkerChurn {
       this.moves = await infoNumber(client, 'shard_moves');
     };
     while (!this.stops) {
-      await serveWith(MOST_WORKERS);
+      await serveWith(MAX_WORKERS);
       // workers that have just begun to retire return to service
       await client.must('CONFIG', 'SET', 'workers', 1);
-      await serveWith(MOST_WORKERS);
-      const fewer = 1 + roll(MOST_WORKERS - 1);
+      await serveWith(MAX_WORKERS);
+      const fewer = 1 + roll(MAX_WORKERS - 1);
       await serveWith(fewer);
       await untilRetired(client);
-      this.endedThreads += MOST_WORKERS - fewer;
+      this.endedThreads += MAX_WORKERS - fewer;
     }
     client.close();
   }

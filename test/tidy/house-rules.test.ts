@@ -1,11 +1,11 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import { PROJECT_FOLDER } from '../support/server-command.ts';
+import { PROJECT_DIRECTORY } from '../support/server-command.ts';
 import { banned, CODE_DIRECTORIES, misshapen, projectSources, ruleNames, unknownRules } from './house-rules.ts';
 import { upwardImports } from './layers.ts';
 
-const sources = projectSources(PROJECT_FOLDER);
+const sources = projectSources(PROJECT_DIRECTORY);
 const MADE_BY_USE = ['node_modules', 'dist', 'data', 'appendonlydir'];
 const code = (path: string, text: string) => ({ path, text });
 
@@ -23,16 +23,18 @@ describe('the project', () => {
   });
 
   test('comments cite rules that docs/internals/rules.md has', () => {
-    const names = ruleNames(readFileSync(join(PROJECT_FOLDER, 'docs/internals/rules.md'), 'utf8'));
+    const names = ruleNames(readFileSync(join(PROJECT_DIRECTORY, 'docs/internals/rules.md'), 'utf8'));
     const cited = sources.filter(({ path }) => !path.startsWith('test/tidy/'));
     expect(cited.flatMap((source) => unknownRules(source, names))).toEqual([]);
   });
 
   test('no other folders at the top', () => {
-    const folders = readdirSync(PROJECT_FOLDER, { withFileTypes: true })
+    const directories = readdirSync(PROJECT_DIRECTORY, { withFileTypes: true })
       .filter((entry) => entry.isDirectory() && !entry.name.startsWith('.'))
       .map((entry) => entry.name);
-    expect(folders.filter((name) => !MADE_BY_USE.includes(name)).sort()).toEqual([...CODE_DIRECTORIES, 'docs'].sort());
+    expect(directories.filter((name) => !MADE_BY_USE.includes(name)).sort()).toEqual(
+      [...CODE_DIRECTORIES, 'docs'].sort(),
+    );
   });
 });
 

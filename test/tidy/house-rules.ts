@@ -3,7 +3,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 
 export interface Source {
-  /** From the project's folder, with `/`. */
+  /** From the project's directory, with `/`. */
   readonly path: string;
   readonly text: string;
 }
@@ -13,10 +13,10 @@ const MAX_LINES = 700;
 
 /** Every TypeScript file of the project. */
 export function projectSources(root: string): Source[] {
-  return CODE_DIRECTORIES.flatMap((folder) =>
-    readdirSync(join(root, folder), { recursive: true, encoding: 'utf8' })
+  return CODE_DIRECTORIES.flatMap((directory) =>
+    readdirSync(join(root, directory), { recursive: true, encoding: 'utf8' })
       .filter((name) => /\.tsx?$/.test(name))
-      .map((name) => ({ path: join(folder, name), text: readFileSync(join(root, folder, name), 'utf8') })),
+      .map((name) => ({ path: join(directory, name), text: readFileSync(join(root, directory, name), 'utf8') })),
   );
 }
 

@@ -3,14 +3,14 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { runInNewContext } from 'node:vm';
 import { expect, test } from 'vitest';
-import { PROJECT_FOLDER } from '../support/server-command.ts';
+import { PROJECT_DIRECTORY } from '../support/server-command.ts';
 
 const LITERAL = String.raw`'(?:[^'\\\n]|\\.)*'|"(?:[^"\\\n]|\\.)*"`;
 const VALUE = `(${LITERAL}|[A-Z_]+)`;
 /** Plants whose texts are computed are left to their own tests. */
 const PLANT = new RegExp(String.raw`file: ${VALUE},\s+text:\s+${VALUE},`, 'g');
 
-const read = (path: string): string => readFileSync(join(PROJECT_FOLDER, path), 'utf8');
+const read = (path: string): string => readFileSync(join(PROJECT_DIRECTORY, path), 'utf8');
 
 /** The text of a literal, or of a constant in `source`. */
 function textOf(value: string, source: string): string | undefined {
@@ -19,7 +19,7 @@ function textOf(value: string, source: string): string | undefined {
 }
 
 test('the text of each planted fault is in its file, once', () => {
-  const names = readdirSync(join(PROJECT_FOLDER, 'test'), { recursive: true, encoding: 'utf8' });
+  const names = readdirSync(join(PROJECT_DIRECTORY, 'test'), { recursive: true, encoding: 'utf8' });
   const plants = names
     .filter((name) => name.endsWith('.ts'))
     .flatMap((name) => {

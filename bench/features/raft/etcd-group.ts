@@ -5,7 +5,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { freePort } from '../../../test/support/free-port.ts';
-import { PATIENCE_MS, waitUntil } from '../../../test/support/wait-until.ts';
+import { TIMEOUT_MS, waitUntil } from '../../../test/support/wait-until.ts';
 import { GrpcConnection, withLength } from './grpc-connection.ts';
 import { MEMBERS, type MeasuredGroup, type ReadMode, type StoreClient, VALUE } from './measured-group.ts';
 
@@ -19,7 +19,7 @@ const url = (port: number) => `http://127.0.0.1:${port}`;
 export class EtcdGroup implements MeasuredGroup {
   readonly name = 'etcd';
   readonly modes = ['index', 'stale'] as const;
-  private readonly folder = mkdtempSync(join(tmpdir(), 'skein-etcd-'));
+  private readonly directory = mkdtempSync(join(tmpdir(), 'skein-etcd-'));
   private readonly ports: { client: number; peer: number }[] = [];
   private readonly processes: ChildProcess[] = [];
 
@@ -43,7 +43,7 @@ export class EtcdGroup implements MeasuredGroup {
       'initial-cluster': this.ports.map((ports, i) => `m${i}=${url(ports.peer)}`).join(),
     }).map(([name, value]) => `--${name}=${value}`);
     this.processes[member] = spawn('setpriv', ['--pdeathsig', 'KILL', 'etcd', ...args], {
-      cwd: this.folder,
+      cwd: this.directory,
       stdio: 'ignore',
     });
     return this.leader();
@@ -57,7 +57,7 @@ export class EtcdGroup implements MeasuredGroup {
       all = await Promise.all(this.ports.map(({ client }) => metricsAt(client)));
       return all.some(leads) && all.every((metrics) => metrics.includes('\netcd_server_has_leader 1'));
     };
-    await waitUntil('a leader of etcd', agree, PATIENCE_MS, 200);
+    await waitUntil('a leader of etcd', agree, TIMEOUT_MS, 200);
     return all.findIndex(leads);
   }
 
@@ -80,6 +80,6 @@ export class EtcdGroup implements MeasuredGroup {
 
   async remove(): Promise<void> {
     for (const member of this.processes.keys()) await this.kill(member);
-    rmSync(this.folder, { recursive: true });
+    rmSync(this.directory, { recursive: true });
   }
 }

@@ -1,7 +1,7 @@
 /** Many clients add 1 to the same key by reading and writing it. */
 import type { Command, RespClient } from '../../../test/support/resp-client.ts';
 import { tableHead, tableLine } from '../../support/run-options.ts';
-import { alternate, type Figures } from '../../support/taking-turns.ts';
+import { alternate, type Stats } from '../../support/taking-turns.ts';
 import { measure } from './measured-group.ts';
 import type { Effort } from './quorum-loads.ts';
 import type { SkeinGroup } from './skein-group.ts';
@@ -29,7 +29,7 @@ const METHODS: Readonly<Record<string, Attempt>> = {
   'snapshot transaction': optimistic(['CLIENT', 'SNAPSHOT', 'ON']),
 };
 
-async function contend(skein: SkeinGroup, attempt: Attempt, seconds: number): Promise<Figures> {
+async function contend(skein: SkeinGroup, attempt: Attempt, seconds: number): Promise<Stats> {
   const leader = await skein.group.leader();
   const [observer, ...clients] = await Promise.all(Array.from({ length: CLIENTS + 1 }, () => leader.connect()));
   await observer.must('SET', KEY, 0);

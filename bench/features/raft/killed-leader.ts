@@ -1,5 +1,5 @@
 /** The time from kill -9 of the leader until a follower acknowledges a write. */
-import { PATIENCE_MS, waitUntil } from '../../../test/support/wait-until.ts';
+import { TIMEOUT_MS, waitUntil } from '../../../test/support/wait-until.ts';
 import { percentile } from '../../support/reply-times.ts';
 import { tableHead, tableLine } from '../../support/run-options.ts';
 import { MEMBERS, type MeasuredGroup, type StoreClient } from './measured-group.ts';
@@ -17,7 +17,7 @@ async function firstWriteMs(group: MeasuredGroup, member: number): Promise<numbe
     client.write('probe').then(() => times.push(performance.now()), client.close);
     return times.length > 0;
   };
-  await waitUntil(`a write to ${group.name}`, attempt, PATIENCE_MS, ATTEMPT_MS);
+  await waitUntil(`a write to ${group.name}`, attempt, TIMEOUT_MS, ATTEMPT_MS);
   for (const client of clients) client.close();
   return times[0];
 }

@@ -1,7 +1,7 @@
 /** What the loads need of a group of three, and how a load is measured. */
 import { cpuMicros } from '../../support/compare-servers.ts';
 import { percentile } from '../../support/reply-times.ts';
-import type { Figures } from '../../support/taking-turns.ts';
+import type { Stats } from '../../support/taking-turns.ts';
 
 export const MEMBERS = 3;
 export const VALUE = 'sixteen-byte-val';
@@ -34,7 +34,7 @@ export async function measure(
   { pids }: MeasuredGroup,
   clients: readonly (() => Promise<unknown>)[],
   seconds: number,
-): Promise<Figures> {
+): Promise<Stats> {
   const serverCpu = () => pids.reduce((sum, pid) => sum + cpuMicros(pid), 0);
   const before = { servers: serverCpu(), generator: cpuMicros(process.pid), ms: performance.now() };
   const times: number[] = [];

@@ -1,6 +1,6 @@
 /** Reads and writes of single keys, the same for both servers. */
 import { tableHead, tableLine } from '../../support/run-options.ts';
-import { alternate, type Figures } from '../../support/taking-turns.ts';
+import { alternate, type Stats } from '../../support/taking-turns.ts';
 import { MEMBERS, type MeasuredGroup, measure, type ReadMode } from './measured-group.ts';
 
 export const KEYS = Array.from({ length: 10_000 }, (_, i) => `key:${i}`);
@@ -52,16 +52,16 @@ export async function writeAllKeys(group: MeasuredGroup): Promise<void> {
   await Promise.all(writers);
 }
 
-async function runLoad(group: MeasuredGroup, load: QuorumLoad, seconds: number): Promise<Figures> {
+async function runLoad(group: MeasuredGroup, load: QuorumLoad, seconds: number): Promise<Stats> {
   const clients = await connectAll(group, load);
   const operations = clients.map((client) => () => {
     const key = KEYS[Math.floor(Math.random() * KEYS.length)];
     return Math.random() < load.reads ? client.read(key) : client.write(key);
   });
   await measure(group, operations, seconds / 10);
-  const figures = await measure(group, operations, seconds);
+  const stats = await measure(group, operations, seconds);
   for (const client of clients) client.close();
-  return figures;
+  return stats;
 }
 
 /** Code that runs once per round needs many rounds until it is compiled, and a single client makes the most. */
@@ -71,8 +71,8 @@ export async function warmUp(group: MeasuredGroup, seconds: number): Promise<voi
 
 export interface LoadResult {
   readonly load: QuorumLoad;
-  readonly skein: Figures;
-  readonly etcd: Figures | undefined;
+  readonly skein: Stats;
+  readonly etcd: Stats | undefined;
 }
 
 /** Skein is the first of `groups`. */
@@ -94,7 +94,7 @@ function verdict({ load: { goal }, skein, etcd }: LoadResult): string {
 
 const ratio = ({ skein, etcd }: LoadResult) => (etcd ? (skein['rate'] / etcd['rate']).toFixed(2) : '–');
 const COLUMNS = ['a second', 'p50 ms', 'p99 ms', 'servers µs'];
-const cells = ({ rate, p50, p99, servers }: Figures) => [
+const cells = ({ rate, p50, p99, servers }: Stats) => [
   rate.toFixed(0),
   p50.toFixed(2),
   p99.toFixed(2),
@@ -102,8 +102,8 @@ const cells = ({ rate, p50, p99, servers }: Figures) => [
 ];
 
 export function fullTable(results: readonly LoadResult[]): string[] {
-  const line = (name: string, server: string, figures: Figures, ...rest: string[]) =>
-    tableLine([name, server, ...cells(figures), figures['generator'].toFixed(0), ...rest]);
+  const line = (name: string, server: string, stats: Stats, ...rest: string[]) =>
+    tableLine([name, server, ...cells(stats), stats['generator'].toFixed(0), ...rest]);
   return [
     tableHead(['load', 'server', ...COLUMNS, 'generator µs', '× etcd', 'goal']),
     ...results.flatMap((result) => [

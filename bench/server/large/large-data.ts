@@ -136,13 +136,13 @@ function markdown(title: string, rows: readonly Row[]): string {
 
 const { name } = values;
 const title = `${name}, ${new Date().toISOString().slice(0, 10)}`;
-const folder = new URL('../../results/', import.meta.url);
-const json = new URL(`${name}.json`, folder);
-mkdirSync(folder, { recursive: true });
+const directory = new URL('../../results/', import.meta.url);
+const json = new URL(`${name}.json`, directory);
+mkdirSync(directory, { recursive: true });
 for (const group of LARGE_GROUPS) {
   const rows = await compareGroup(group);
   if (rows.length === 0) continue;
   const all = [...earlierRows(json).filter((row) => row.subject !== group.subject), ...rows];
   writeFileSync(json, `${JSON.stringify({ elements, rounds, rows: all }, null, 1)}\n`);
-  writeFileSync(new URL(`${name}.md`, folder), markdown(title, all));
+  writeFileSync(new URL(`${name}.md`, directory), markdown(title, all));
 }

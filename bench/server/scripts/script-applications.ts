@@ -2,11 +2,11 @@
 import { type ChildProcess, fork } from 'node:child_process';
 import { join } from 'node:path';
 import type { ClientAnswer, ClientPlan } from './script-clients.ts';
-import type { Figures, Task } from './script-task.ts';
+import type { Stats, Task } from './script-task.ts';
 
 let clients: ChildProcess | null = null;
 
-function runClients(plan: ClientPlan): Promise<readonly Figures[]> {
+function runClients(plan: ClientPlan): Promise<readonly Stats[]> {
   const child = (clients ??= fork(join(import.meta.dirname, 'script-clients.ts')));
   return new Promise((resolve, reject) => {
     const onExit = (): void => reject(new Error('the process of the clients has ended'));

@@ -6,7 +6,7 @@ import { Queue, Worker } from 'bullmq';
 import { Redis } from 'ioredis';
 import { RateLimiterRedis } from 'rate-limiter-flexible';
 import { cpuMicros } from '../../support/compare-servers.ts';
-import type { Figures } from './script-task.ts';
+import type { Stats } from './script-task.ts';
 
 export interface ClientPlan {
   readonly application: 'bullmq' | 'limiter';
@@ -18,7 +18,7 @@ export interface ClientPlan {
 }
 
 /** An error's text, or the figures of the plan. */
-export type ClientAnswer = string | readonly Figures[];
+export type ClientAnswer = string | readonly Stats[];
 
 const AT_ONCE = 100;
 const WORKER_CONCURRENCY = 50;
@@ -33,7 +33,7 @@ async function many(count: number, step: (n: number) => Promise<unknown>): Promi
   await Promise.all(Array.from({ length: AT_ONCE }, steps));
 }
 
-async function timed({ pid, count }: ClientPlan, run: () => Promise<unknown>): Promise<Figures> {
+async function timed({ pid, count }: ClientPlan, run: () => Promise<unknown>): Promise<Stats> {
   const cpuBefore = cpuMicros(pid);
   const began = performance.now();
   await run();
@@ -41,7 +41,7 @@ async function timed({ pid, count }: ClientPlan, run: () => Promise<unknown>): P
   return { perSecond: count / seconds, cpuMicros: (cpuMicros(pid) - cpuBefore) / count };
 }
 
-async function runBullmq(plan: ClientPlan): Promise<Figures[]> {
+async function runBullmq(plan: ClientPlan): Promise<Stats[]> {
   const connection = { host: '127.0.0.1', port: plan.port, maxRetriesPerRequest: null };
   const queue = new Queue('mails', { connection });
   await queue.waitUntilReady();
@@ -68,7 +68,7 @@ async function runBullmq(plan: ClientPlan): Promise<Figures[]> {
   return [added, processed];
 }
 
-async function runLimiter(plan: ClientPlan): Promise<Figures[]> {
+async function runLimiter(plan: ClientPlan): Promise<Stats[]> {
   const storeClient = new Redis({ host: '127.0.0.1', port: plan.port });
   // no user reaches the limit
   const limiter = new RateLimiterRedis({ storeClient, points: plan.count, duration: 60 });
@@ -84,6 +84,6 @@ function answer(value: ClientAnswer): void {
 
 process.on('disconnect', () => process.exit());
 process.on('message', (plan: ClientPlan) => {
-  const figures = plan.application === 'bullmq' ? runBullmq(plan) : runLimiter(plan);
-  figures.then(answer, (error) => answer(String(error)));
+  const stats = plan.application === 'bullmq' ? runBullmq(plan) : runLimiter(plan);
+  stats.then(answer, (error) => answer(String(error)));
 });

@@ -43,7 +43,7 @@ const { values, positionals } = parseArgs({
 
 /** Runs a task under perf. Returns lines of `samples thread library symbol`, the largest first. */
 async function sample(server: ServerProcess, task: Task): Promise<string[]> {
-  const file = join(server.folder, 'perf.data');
+  const file = join(server.directory, 'perf.data');
   // perf starts the command when it records, and ends with it
   const command = ['sh', '-c', 'echo; read line'];
   const perf = spawn('perf', ['record', '-qNB', '-F', '4999', '-o', file, '-p', String(server.pid), '--', ...command]);

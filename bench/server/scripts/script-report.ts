@@ -1,13 +1,13 @@
 /** The table of bench/server/scripts/script-speed.ts: medians, and their ratios to stock Redis. */
 import { median } from '../../../src/tools/tune/rounds.ts';
-import type { Figures } from './script-task.ts';
+import type { Stats } from './script-task.ts';
 
 /** All samples of one measurement on one server. */
 export interface Row {
   readonly name: string;
   readonly server: string;
   readonly inMs: boolean;
-  readonly samples: Figures[];
+  readonly samples: Stats[];
 }
 
 export function speed(perSecond: number, inMs: boolean): string {

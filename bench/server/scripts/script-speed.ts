@@ -54,10 +54,10 @@ async function measureAll(contenders: readonly Contender[], tasks: readonly Task
     for (const task of tasks) {
       for (let turn = 0; turn < contenders.length; turn++) {
         const contender = contenders[(round + turn) % contenders.length];
-        const figures = await task.run(contender);
+        const stats = await task.run(contender);
         for (const [i, name] of task.names.entries()) {
-          const { perSecond, cpuMicros } = figures[i];
-          rows.find((row) => row.name === name && row.server === contender.name)!.samples.push(figures[i]);
+          const { perSecond, cpuMicros } = stats[i];
+          rows.find((row) => row.name === name && row.server === contender.name)!.samples.push(stats[i]);
           const found = `${speed(perSecond, task.inMs)}, ${cpuMicros.toFixed(1)} µs CPU`;
           console.log(`${round + 1}/${rounds} ${name}, ${contender.name}: ${found}`);
         }

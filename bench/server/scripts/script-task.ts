@@ -1,7 +1,7 @@
 /** What a measurement of bench/server/scripts/script-speed.ts consists of. */
 import type { Contender } from '../../support/compare-servers.ts';
 
-export interface Figures {
+export interface Stats {
   readonly perSecond: number;
   /** CPU microseconds of the server for each of them. */
   readonly cpuMicros: number;
@@ -13,5 +13,5 @@ export interface Task {
   readonly names: readonly string[];
   /** A run takes so long that its milliseconds say more than the number per second. */
   readonly inMs: boolean;
-  readonly run: (contender: Contender) => Promise<readonly Figures[]>;
+  readonly run: (contender: Contender) => Promise<readonly Stats[]>;
 }

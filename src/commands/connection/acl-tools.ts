@@ -10,7 +10,7 @@ import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { namesInCategory } from '../server/command-introspection.ts';
 
 const DEFAULT_PASSWORD_BITS = 256;
-const MOST_PASSWORD_BITS = 4096;
+const MAX_PASSWORD_BITS = 4096;
 const BITS_PER_DIGIT = 4;
 const BAD_BITS =
   'ERR ACL GENPASS argument must be the number of bits for the output password, a positive number up to 4096';
@@ -27,7 +27,7 @@ export function aclGenpass(_session: Session, args: Args, reply: ReplyWriter): v
   if (args.count > 3) return reply.error(wrongFormError(args, 'ACL'));
   const bits = args.count === 2 ? DEFAULT_PASSWORD_BITS : longArgument(args, 2, reply);
   if (Number.isNaN(bits)) return;
-  if (bits <= 0 || bits > MOST_PASSWORD_BITS) return reply.error(BAD_BITS);
+  if (bits <= 0 || bits > MAX_PASSWORD_BITS) return reply.error(BAD_BITS);
   const digits = Math.ceil(bits / BITS_PER_DIGIT);
   reply.bulkText(randomHex(Math.ceil(digits / 2)).slice(0, digits));
 }

@@ -56,9 +56,9 @@ export function aclSetuser(session: Session, args: Args, reply: ReplyWriter): vo
   const { users } = session.server;
   const name = args.text(2);
   const rules = Array.from({ length: args.count - 3 }, (_, i) => args.text(3 + i));
-  const problem = users.set(name, rules);
-  if (problem === null) return applyToSubscribers(session, reply, users.find(name));
-  const { rule, message } = problem;
+  const errorText = users.set(name, rules);
+  if (errorText === null) return applyToSubscribers(session, reply, users.find(name));
+  const { rule, message } = errorText;
   reply.error(rule === null ? `ERR ${message}` : `ERR Error in ACL SETUSER modifier '${rule}': ${message}`);
 }
 
@@ -85,16 +85,16 @@ export function aclDeluser(session: Session, args: Args, reply: ReplyWriter): vo
 export function aclLoad(session: Session, _args: Args, reply: ReplyWriter): void {
   const { users, control } = session.server;
   const before = users.all();
-  const problem = control.loadUsers();
-  if (problem !== null) return reply.error(`ERR ${problem}`);
+  const errorText = control.loadUsers();
+  if (errorText !== null) return reply.error(`ERR ${errorText}`);
   killUsers(session, new Set(before.map(({ number }) => number).filter((number) => users.withNumber(number) === null)));
   applyToSubscribers(session, reply, null);
 }
 
 export function aclSave({ server }: Session, _args: Args, reply: ReplyWriter): void {
-  const problem = server.control.saveUsers();
-  if (problem === null) reply.ok();
-  else reply.error(`ERR ${problem}`);
+  const errorText = server.control.saveUsers();
+  if (errorText === null) reply.ok();
+  else reply.error(`ERR ${errorText}`);
 }
 
 export function aclDryrun({ server }: Session, args: Args, reply: ReplyWriter): void {

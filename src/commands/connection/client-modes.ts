@@ -6,8 +6,8 @@ import type { Args } from '../../resp/args.ts';
 import { parseInteger } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 
-const MOST_NAME_BYTES = 256;
-const BAD_NAME = `ERR The name of a session must have 1 to ${MOST_NAME_BYTES} bytes`;
+const MAX_NAME_BYTES = 256;
+const BAD_NAME = `ERR The name of a session must have 1 to ${MAX_NAME_BYTES} bytes`;
 const BAD_NUMBER = 'ERR The number of a request must be a positive integer below 2^53';
 
 export function clientOnce(session: Session, args: Args, reply: ReplyWriter): void {
@@ -16,7 +16,7 @@ export function clientOnce(session: Session, args: Args, reply: ReplyWriter): vo
   const number = parseInteger(args.buf, args.starts[3], args.ends[3]);
   // in a pipeline the request is on its way already, and must not run unprotected
   session.onceNumber = BAD_ONCE;
-  if (args.length(2) === 0 || args.length(2) > MOST_NAME_BYTES) return reply.error(BAD_NAME);
+  if (args.length(2) === 0 || args.length(2) > MAX_NAME_BYTES) return reply.error(BAD_NAME);
   if (!(number >= 1 && Number.isSafeInteger(number))) return reply.error(BAD_NUMBER);
   session.onceName = args.text(2);
   session.onceNumber = number;

@@ -120,8 +120,8 @@ export function clientTracking(session: Session, args: Args, reply: ReplyWriter)
     return reply.ok();
   }
   if (!args.equalsIgnoreCase(2, 'on')) return reply.error(ERR.SYNTAX);
-  const problem = refusal(options, session.tracking);
-  if (problem !== null) return reply.error(problem);
+  const errorText = refusal(options, session.tracking);
+  if (errorText !== null) return reply.error(errorText);
   const { pushes, clients } = session.server;
   const tracking = pushes.tracking.start(session, options);
   if (tracking === null) return reply.error(NO_ROOM_FOR_PREFIXES);

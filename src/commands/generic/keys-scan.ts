@@ -17,7 +17,7 @@ import type { GlobPattern } from '../../storage/keyspace/glob-pattern.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 
 /** RANDOMKEY reads all keys after this many expired ones that it may not remove, as on a replica. */
-const MOST_EXPIRED_DRAWS = 100;
+const MAX_EXPIRED_DRAWS = 100;
 
 export const SHARD_STEP = 4294967296;
 /** A call visits at most COUNT times this many buckets, so that it also ends in a sparse table. */
@@ -144,7 +144,7 @@ function randomShard(ctx: CommandContext): Keyspace | null {
 }
 
 export function randomkey(ctx: CommandContext, _args: Args, reply: ReplyWriter): void {
-  for (let kept = 0; kept < MOST_EXPIRED_DRAWS; ) {
+  for (let kept = 0; kept < MAX_EXPIRED_DRAWS; ) {
     const ks = randomShard(ctx);
     if (ks === null) return reply.null();
     const h = ks.randomEntry(ctx.db, ctx.random32);

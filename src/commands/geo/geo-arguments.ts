@@ -55,11 +55,11 @@ export function radiusArgument(args: Args, index: number, shape: GeoShape, reply
   return !Number.isNaN(shape.meters);
 }
 
-const MOST_VERTICES = 2 ** 31 - 1;
+const MAX_VERTICES = 2 ** 31 - 1;
 
 /** Reads the number of vertices and their places from argument `index` on. Returns the number of arguments it took, 0 after an error reply. */
 export function polygonArgument(args: Args, index: number, shape: GeoShape, reply: ReplyWriter): number {
-  const count = rangeArgument(args, index, -MOST_VERTICES, MOST_VERTICES, reply, 'ERR invalid number of vertices');
+  const count = rangeArgument(args, index, -MAX_VERTICES, MAX_VERTICES, reply, 'ERR invalid number of vertices');
   if (Number.isNaN(count)) return 0;
   if (count < 3 || index + count * 2 >= args.count) {
     reply.error('ERR GEOSEARCH BYPOLYGON must have at least 3 vertices');

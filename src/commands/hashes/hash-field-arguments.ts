@@ -32,7 +32,7 @@ export function fieldCount(args: Args, at: number, step: number, notPositive: st
   return count;
 }
 
-const MOST_FIELDS = 2 ** 31 - 1;
+const MAX_FIELDS = 2 ** 31 - 1;
 
 /** `FIELDS numfields …` of commands that have options before and behind it. */
 export class FieldBlock {
@@ -48,7 +48,7 @@ export class FieldBlock {
   read(args: Args, at: number, step: number, notPositive: string, reply: ReplyWriter): number {
     if (this.at !== 0) return refuse(reply, 'ERR FIELDS keyword specified multiple times');
     const count = at + 1 < args.count ? parseLong(args.buf, args.starts[at + 1], args.ends[at + 1]) : Number.NaN;
-    if (!(count > 0 && count <= MOST_FIELDS)) return refuse(reply, notPositive);
+    if (!(count > 0 && count <= MAX_FIELDS)) return refuse(reply, notPositive);
     this.at = at;
     this.count = count;
     const last = at + 1 + count * step;

@@ -74,11 +74,11 @@ export function pfadd(ctx: CommandContext, args: Args, reply: ReplyWriter): void
 
 /** Adds the elements from argument `first` on to the scratch value. Returns a RAISE. */
 function addToScratch(ctx: CommandContext, args: Args, first: number): number {
-  const most = ctx.ks.values.limits.hllSparseMaxBytes;
+  const max = ctx.ks.values.limits.hllSparseMaxBytes;
   let outcome: number = RAISE.kept;
   for (let i = first; i < args.count; i++) {
     place.locate(args.buf, args.starts[i], args.ends[i]);
-    const one = scratch.raise(place.index, place.height, most);
+    const one = scratch.raise(place.index, place.height, max);
     if (one === RAISE.damaged) return one;
     if (one === RAISE.raised) outcome = one;
   }
@@ -203,10 +203,10 @@ export function pfmerge(ctx: CommandContext, args: Args, reply: ReplyWriter): vo
     if (!scratch.load(ks.vBuf, ks.vStart, ks.vEnd)) return reply.error(DAMAGED);
   }
   if (wantsDense && !scratch.makeDense()) return reply.error(DAMAGED);
-  const most = ks.values.limits.hllSparseMaxBytes;
+  const max = ks.values.limits.hllSparseMaxBytes;
   for (let i = 0; i < REGISTERS; i++) {
     if (heights[i] === 0) continue;
-    if (scratch.raise(i, heights[i], most) === RAISE.damaged) return reply.error(DAMAGED);
+    if (scratch.raise(i, heights[i], max) === RAISE.damaged) return reply.error(DAMAGED);
   }
   storeScratch(ctx, 1, old);
   ctx.signalModified(1, STRING_EVENT.pfadd);

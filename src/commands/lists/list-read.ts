@@ -136,12 +136,12 @@ export function lpos(ctx: CommandContext, args: Args, reply: ReplyWriter): void 
   const wanted = single ? 1 : options.count === 0 ? Number.POSITIVE_INFINITY : options.count;
   const { buf, starts, ends } = args;
   const length = lists.length();
-  const most = options.maxCompared === 0 ? length : Math.min(options.maxCompared, length);
+  const max = options.maxCompared === 0 ? length : Math.min(options.maxCompared, length);
   const mark = reply.mark();
   let found = 0;
   let skip = Math.abs(options.rank) - 1;
   let more = lists.seek(backwards ? -1 : 0);
-  for (let compared = 0; more && compared < most && found < wanted; compared++) {
+  for (let compared = 0; more && compared < max && found < wanted; compared++) {
     if (lists.equals(buf, starts[2], ends[2]) && skip-- <= 0) {
       reply.integer(backwards ? length - 1 - compared : compared);
       found++;

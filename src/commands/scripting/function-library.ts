@@ -122,8 +122,8 @@ export function functionRestore(ctx: CommandContext, args: Args, reply: ReplyWri
   if (!isPayload(args.buf, args.starts[2], args.ends[2], 0)) return reply.error(BAD_PAYLOAD);
   const codes = codesIn(args.bytes(2));
   if (codes === null) return reply.error('ERR failed loading functions payload');
-  const problem = restore(ctx, codes, policy);
-  if (problem !== null) reply.error(problem);
+  const errorText = restore(ctx, codes, policy);
+  if (errorText !== null) reply.error(errorText);
   else reply.ok();
 }
 

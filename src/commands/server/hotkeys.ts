@@ -9,9 +9,9 @@ import { parseLong } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 
 const DEFAULT_COUNT = 10;
-const MOST_COUNT = 64;
+const MAX_COUNT = 64;
 const LAST_SLOT = 16383;
-const MOST_SECONDS = 1_000_000;
+const MAX_SECONDS = 1_000_000;
 
 export function hotkeysStart({ server }: Session, args: Args, reply: ReplyWriter): void {
   const options = readOptions(args, server.settings.flag('cluster-enabled'));
@@ -40,13 +40,13 @@ function readOptions(args: Args, isCluster: boolean): HotKeysOptions | string {
     if (i + 1 === args.count) return ERR.SYNTAX;
     const value = numberAt(args, i + 1);
     if (args.equalsIgnoreCase(i, 'count')) {
-      if (!(value >= 1 && value <= MOST_COUNT)) return `ERR COUNT must be between 1 and ${MOST_COUNT}`;
+      if (!(value >= 1 && value <= MAX_COUNT)) return `ERR COUNT must be between 1 and ${MAX_COUNT}`;
       options.count = value;
     } else if (args.equalsIgnoreCase(i, 'sample')) {
       if (!(value >= 1)) return 'ERR SAMPLE ratio must be positive';
       options.ratio = value;
     } else if (args.equalsIgnoreCase(i, 'duration')) {
-      if (!(value >= 1 && value <= MOST_SECONDS)) return `ERR DURATION must be between 1 and ${MOST_SECONDS}`;
+      if (!(value >= 1 && value <= MAX_SECONDS)) return `ERR DURATION must be between 1 and ${MAX_SECONDS}`;
       options.durationMs = value * 1000;
     } else if (args.equalsIgnoreCase(i, 'slots')) {
       return `ERR SLOTS parameter ${isCluster ? 'is not supported' : 'cannot be used in non-cluster mode'}`;

@@ -60,7 +60,7 @@ function mean(values: readonly number[]): number {
 }
 
 /** Describes one event in a sentence. */
-function figures({ event, samples, highestMs }: LatencySeries, nowMs: number): string {
+function stats({ event, samples, highestMs }: LatencySeries, nowMs: number): string {
   const values = samples.map(({ latencyMs }) => latencyMs);
   const average = mean(values);
   const deviation = mean(values.map((ms) => Math.abs(ms - average)));
@@ -75,7 +75,7 @@ export function latencyReport(events: readonly LatencySeries[], settings: Settin
     if (threshold > 0) return `No event has taken ${threshold} ms or longer. No latency problem was found.\n`;
     return 'Latency monitoring is off. CONFIG SET latency-monitor-threshold <milliseconds> turns it on.\n';
   }
-  const lines = events.map((series, i) => `${i + 1}. ${figures(series, nowMs)}`);
+  const lines = events.map((series, i) => `${i + 1}. ${stats(series, nowMs)}`);
   const advice = events.map(({ event }) => `- ${event}: ${ADVICE[event]}`);
   return `Spikes of latency, by kind of event:\n\n${lines.join('\n')}\n\nAdvice:\n\n${advice.join('\n')}\n`;
 }

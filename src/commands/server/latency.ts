@@ -72,7 +72,7 @@ export function latencyHistogram(session: Session, args: Args, reply: ReplyWrite
   const found: { name: string; calls: number; histogram: [number, number][] }[] = [];
   for (const [name, ids] of idsByShownName(named)) {
     let calls = 0;
-    for (const id of ids) calls += commandStats.figures(id).calls;
+    for (const id of ids) calls += commandStats.stats(id).calls;
     const histogram = latencyHistograms.cumulative(ids, calls);
     if (histogram.length > 0) found.push({ name, calls, histogram });
   }

@@ -24,7 +24,7 @@ function sum<T>(items: readonly T[], of: (item: T) => number): number {
 }
 
 /** The current figures. Sizes are in bytes. */
-class MemoryFigures {
+class MemoryStats {
   readonly used: number;
   /** Blocks of the shards. */
   readonly allocated: number;
@@ -75,11 +75,11 @@ function ratio(part: number, whole: number): number {
 }
 
 export function memoryStats(session: Session, _args: Args, reply: ReplyWriter): void {
-  const figures = new MemoryFigures(session.server);
-  const { used, allocated, peak, active, resident, databases } = figures;
-  const { scriptBytes, libraryBytes } = session.server.scripting.figures();
+  const stats = new MemoryStats(session.server);
+  const { used, allocated, peak, active, resident, databases } = stats;
+  const { scriptBytes, libraryBytes } = session.server.scripting.stats();
   const rss = residentBytes();
-  const dataset = Math.max(0, used - figures.overhead);
+  const dataset = Math.max(0, used - stats.overhead);
   const head: [name: string, value: number, isRatio?: boolean][] = [
     ['peak.allocated', peak],
     ['total.allocated', used],
@@ -87,16 +87,16 @@ export function memoryStats(session: Session, _args: Args, reply: ReplyWriter): 
     ['startup.allocated', 0],
     ['replication.backlog', session.server.replication.keptBytes().backlog],
     ['clients.slaves', session.server.replication.keptBytes().replicas],
-    ['clients.normal', figures.clients],
+    ['clients.normal', stats.clients],
     ['cluster.links', session.server.peerLinks?.unsentBytes ?? 0],
-    ['aof.buffer', figures.journals],
+    ['aof.buffer', stats.journals],
     ['lua.caches', scriptBytes],
     ['functions.caches', libraryBytes],
   ];
   const tail: typeof head = [
-    ['overhead.total', figures.overhead],
-    ['keys.count', figures.keys],
-    ['keys.bytes-per-key', figures.keys === 0 ? 0 : Math.floor(used / figures.keys)],
+    ['overhead.total', stats.overhead],
+    ['keys.count', stats.keys],
+    ['keys.bytes-per-key', stats.keys === 0 ? 0 : Math.floor(used / stats.keys)],
     ['dataset.bytes', dataset],
     ['dataset.percentage', ratio(dataset * 100, used), true],
     ['peak.percentage', ratio(used * 100, peak), true],
@@ -130,9 +130,9 @@ function replyFigure(reply: ReplyWriter, name: string, value: number, isRatio = 
 }
 
 export function memoryDoctor(session: Session, _args: Args, reply: ReplyWriter): void {
-  const figures = new MemoryFigures(session.server);
+  const stats = new MemoryStats(session.server);
   const findings: string[] = [];
-  const { used, peak, active } = figures;
+  const { used, peak, active } = stats;
   if (used < LITTLE_BYTES) {
     findings.push('There is so little data that its memory says nothing yet. Ask again when there is more.');
   } else {
@@ -146,7 +146,7 @@ export function memoryDoctor(session: Session, _args: Args, reply: ReplyWriter):
         'Fragmentation: in the pages that hold data much is free. New values of about the same size will fill it.',
       );
     }
-    if (figures.clientCount > 0 && figures.clients / figures.clientCount > MANY_CLIENT_BYTES) {
+    if (stats.clientCount > 0 && stats.clients / stats.clientCount > MANY_CLIENT_BYTES) {
       findings.push(
         'Clients: the connections hold many bytes each, because of long pipelines or of readers that are slow. CLIENT LIST shows which.',
       );

@@ -2,20 +2,17 @@
 
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
-import type { RecordWriter } from '../../engine/api/record-taker.ts';
+import type { RecordWriter } from '../../engine/api/record-sink.ts';
 import type { Args } from '../../resp/args.ts';
 import { parseInt64 } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import type { ElementReader } from '../../storage/types/element-reader.ts';
 import { MAX_TIMES } from '../../storage/types/pending-entry.ts';
 import type { StreamCursor } from '../../storage/types/stream-cursor.ts';
-import { ID_FORM, ID_TEXT_BYTES, INTERVAL_END, StreamId } from '../../storage/types/stream-id.ts';
+import { ID_FORM, ID_TEXT_BYTES, INTERVAL_END, type StreamId } from '../../storage/types/stream-id.ts';
 import type { Streams } from '../../storage/types/stream-value.ts';
 
 export const INVALID_ID = 'ERR Invalid stream ID specified as stream command argument';
-export const ZERO_ID: StreamId = new StreamId();
-export const MAX_ID: StreamId = new StreamId();
-MAX_ID.setMax();
 
 const text = Buffer.alloc(ID_TEXT_BYTES);
 const MAX_I64 = 2n ** 63n - 1n;

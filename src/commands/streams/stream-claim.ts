@@ -7,9 +7,9 @@ import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { STREAM_EVENT } from '../../storage/keyspace/key-events.ts';
 import { StreamGroups } from '../../storage/types/stream-group.ts';
-import { ID_FORM, StreamId } from '../../storage/types/stream-id.ts';
+import { ID_FORM, StreamId, ZERO_ID } from '../../storage/types/stream-id.ts';
 import { recount } from '../../storage/types/stream-lag.ts';
-import { endArgument, idArgument, quoted, replyEntry, replyId, ZERO_ID } from './stream-arguments.ts';
+import { endArgument, idArgument, quoted, replyEntry, replyId } from './stream-arguments.ts';
 import { effectAcknowledged, effectClaim, effectConsumer, effectGroup } from './stream-effects.ts';
 import { GroupAccess, nameRefusal } from './stream-group-lookup.ts';
 

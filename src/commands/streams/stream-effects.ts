@@ -1,7 +1,7 @@
 /** Effects of the consumer group commands: they record the state that a command leaves. */
 
 import type { CommandContext } from '../../engine/api/command-context.ts';
-import { NO_WRITER } from '../../engine/api/record-taker.ts';
+import { NO_WRITER } from '../../engine/api/record-sink.ts';
 import type { Args } from '../../resp/args.ts';
 import { StreamId } from '../../storage/types/stream-id.ts';
 import type { StreamIdList } from '../../storage/types/stream-id-list.ts';

@@ -14,11 +14,11 @@ import { TYPE_STREAM } from '../../storage/keyspace/entry.ts';
 import { STREAM_EVENT } from '../../storage/keyspace/key-events.ts';
 import { WAITER_KIND } from '../../storage/shard/waiter-queues.ts';
 import { StreamGroups } from '../../storage/types/stream-group.ts';
-import { StreamId } from '../../storage/types/stream-id.ts';
+import { MAX_ID, StreamId } from '../../storage/types/stream-id.ts';
 import { countNext } from '../../storage/types/stream-lag.ts';
 import type { Streams } from '../../storage/types/stream-value.ts';
 import { mayWait, waitForKeys } from '../blocking/blocking.ts';
-import { idArgument, isCharacterArgument, MAX_ID, quoted, replyEntry, replyId, streamsOf } from './stream-arguments.ts';
+import { idArgument, isCharacterArgument, quoted, replyEntry, replyId, streamsOf } from './stream-arguments.ts';
 import { effectClaim, effectConsumer, effectGroup } from './stream-effects.ts';
 import { nameRefusal } from './stream-group-lookup.ts';
 import { claimIdle, idleEntries, nextLookMs } from './stream-idle-claim.ts';
@@ -138,10 +138,10 @@ function hasNewEntries(): boolean {
   return greatest.compare(lastId) > 0;
 }
 
-/** Up to `most` pending entries that CLAIM asks for. */
-function idleOnes(ctx: CommandContext, most: number): readonly number[] {
+/** Up to `max` pending entries that CLAIM asks for. */
+function idleOnes(ctx: CommandContext, max: number): readonly number[] {
   if (request.claimIdleMs < 0) return NONE;
-  return idleEntries(streams, root, group, ctx.nowMs, request.claimIdleMs, most);
+  return idleEntries(streams, root, group, ctx.nowMs, request.claimIdleMs, max);
 }
 
 /** The most that reading key number `i` can allocate. */
@@ -153,17 +153,17 @@ function growthBytes(ctx: CommandContext, args: Args, i: number): number {
   const known = groups.findConsumer(group, args.buf, args.starts[name], args.ends[name]);
   const own = known === 0 ? 0 : groups.ownOf(known);
   const byTime = pending.byTimeOf(group);
-  const most = request.count === 0 ? Number.POSITIVE_INFINITY : request.count;
+  const max = request.count === 0 ? Number.POSITIVE_INFINITY : request.count;
   if (!after[i].isMax()) {
     // entries of the history are delivered again, and move in the order of time
-    const again = known === 0 || byTime === 0 ? 0 : Math.min(groups.ownCount(known), most);
+    const again = known === 0 || byTime === 0 ? 0 : Math.min(groups.ownCount(known), max);
     return creation + (again === 0 ? 0 : pending.byTime.tree.growthBytes(again, byTime));
   }
   let entries = 0;
   const claims = request.claimIdleMs >= 0;
-  if (claims) entries = byTime === 0 ? groups.pendingCount(group) : idleOnes(ctx, most).length;
+  if (claims) entries = byTime === 0 ? groups.pendingCount(group) : idleOnes(ctx, max).length;
   if (!request.noAck && hasNewEntries()) entries += streams.length(root);
-  entries = Math.min(entries, most);
+  entries = Math.min(entries, max);
   const orderBytes = claims ? pending.byTimeBytes(group, entries) : 0;
   return creation + orderBytes + (entries === 0 ? 0 : pending.growthBytes(entries, group, own));
 }
@@ -178,9 +178,9 @@ function serveGroups(ctx: CommandContext, args: Args, reply: ReplyWriter): boole
     if (!openGroup(ctx, args, ctx.findWrite(key))) continue;
     openConsumer(ctx, args);
     const isHistory = !after[i].isMax();
-    const most = request.count === 0 ? Number.POSITIVE_INFINITY : request.count;
-    const idle = isHistory ? NONE : idleOnes(ctx, most);
-    const isNew = !isHistory && hasNewEntries() && idle.length < most;
+    const max = request.count === 0 ? Number.POSITIVE_INFINITY : request.count;
+    const idle = isHistory ? NONE : idleOnes(ctx, max);
+    const isNew = !isHistory && hasNewEntries() && idle.length < max;
     if (!isHistory && !isNew && idle.length === 0) continue;
     served++;
     replyStreamName(reply, args, key);
@@ -191,7 +191,7 @@ function serveGroups(ctx: CommandContext, args: Args, reply: ReplyWriter): boole
     } else {
       const mark = reply.mark();
       claimIdle(ctx, args, key, request.group, streams, root, group, consumer, idle, reply);
-      const fresh = isNew ? replyNewEntries(ctx, args, most - idle.length, reply) : 0;
+      const fresh = isNew ? replyNewEntries(ctx, args, max - idle.length, reply) : 0;
       reply.arrayBefore(mark, idle.length + fresh);
     }
   }
@@ -213,15 +213,15 @@ function openConsumer(ctx: CommandContext, args: Args): void {
   }
 }
 
-/** Delivers up to `most` entries after `lastId`, which are new to the group. Returns how many. */
-function replyNewEntries(ctx: CommandContext, args: Args, most: number, reply: ReplyWriter): number {
+/** Delivers up to `max` entries after `lastId`, which are new to the group. Returns how many. */
+function replyNewEntries(ctx: CommandContext, args: Args, max: number, reply: ReplyWriter): number {
   const { groups, cursor } = streams;
   const claims = request.claimIdleMs >= 0;
   let entries = 0;
   start.copy(lastId);
   start.increment();
   cursor.begin(streams.nodesOf(root), start, MAX_ID, false);
-  while (entries < most && cursor.next()) {
+  while (entries < max && cursor.next()) {
     countNext(streams, root, group, lastId, cursor.id);
     lastId.copy(cursor.id);
     groups.setLastId(group, lastId);
@@ -253,10 +253,10 @@ function replyHistory(ctx: CommandContext, args: Args, reply: ReplyWriter): void
   const { groups } = streams;
   const { pending } = groups;
   const mark = reply.mark();
-  const most = request.count === 0 ? Number.POSITIVE_INFINITY : request.count;
+  const max = request.count === 0 ? Number.POSITIVE_INFINITY : request.count;
   let entries = 0;
   let isMore = pending.seek(groups.ownOf(consumer), start);
-  for (; isMore && entries < most; isMore = pending.tree.next()) {
+  for (; isMore && entries < max; isMore = pending.tree.next()) {
     const entry = pending.tree.entry();
     pending.entries.loadId(entry, start);
     if (streams.find(root, start)) {

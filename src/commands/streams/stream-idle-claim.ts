@@ -8,12 +8,12 @@ import { replyEntry, replyTimes } from './stream-arguments.ts';
 import { effectClaim } from './stream-effects.ts';
 
 /** A waiting client looks for idle entries again at the latest after this time, or after the idle time that it asks for if that is longer. */
-const LEAST_RETRY_MS = 100;
+const MIN_RETRY_MS = 100;
 
 const id = new StreamId();
 
 /**
- * Up to `most` entries that have been idle for `minIdleMs`, the idlest first. Entries that were deleted from the stream are left out. The
+ * Up to `max` entries that have been idle for `minIdleMs`, the idlest first. Entries that were deleted from the stream are left out. The
  * group must have the order of time.
  */
 export function idleEntries(
@@ -22,12 +22,12 @@ export function idleEntries(
   group: number,
   nowMs: number,
   minIdleMs: number,
-  most: number,
+  max: number,
 ): number[] {
   const { pending } = streams.groups;
   const found: number[] = [];
   let isMore = pending.byTime.tree.first(pending.openByTime(group));
-  for (; isMore && found.length < most; isMore = pending.byTime.tree.next()) {
+  for (; isMore && found.length < max; isMore = pending.byTime.tree.next()) {
     const entry = pending.byTime.tree.entry();
     if (!pending.entries.isIdle(entry, nowMs, minIdleMs)) break;
     pending.entries.loadId(entry, id);
@@ -73,6 +73,6 @@ export function nextLookMs(streams: Streams, group: number, nowMs: number, minId
   const { pending } = streams.groups;
   const next = pending.byTime.deliveredAfter(pending.byTimeOf(group), nowMs - minIdleMs);
   // entries that are delivered from now on cannot be idle before that
-  const latest = nowMs + Math.max(minIdleMs, LEAST_RETRY_MS);
+  const latest = nowMs + Math.max(minIdleMs, MIN_RETRY_MS);
   return next === 0 ? latest : Math.min(pending.entries.deliveredMs(next) + minIdleMs, latest);
 }

@@ -7,7 +7,7 @@ import { typedRead } from '../../engine/api/typed-entry.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { TYPE_STREAM } from '../../storage/keyspace/entry.ts';
-import { StreamId } from '../../storage/types/stream-id.ts';
+import { MAX_ID, StreamId, ZERO_ID } from '../../storage/types/stream-id.ts';
 import { lagOf, UNKNOWN } from '../../storage/types/stream-lag.ts';
 import { DUPLICATES_F64, IDS_ADDED_F64 } from '../../storage/types/stream-producers.ts';
 import { radixNodes } from '../../storage/types/stream-radix-nodes.ts';
@@ -17,7 +17,7 @@ import {
   STREAM_MAX_DELETED_ID,
   type Streams,
 } from '../../storage/types/stream-value.ts';
-import { MAX_ID, replyEntry, replyId, replyTimes, streamsOf, ZERO_ID } from './stream-arguments.ts';
+import { replyEntry, replyId, replyTimes, streamsOf } from './stream-arguments.ts';
 import { GroupAccess, noGroupError } from './stream-group-lookup.ts';
 import { replyConsumer } from './stream-pending-list.ts';
 import { idmpDuration, idmpMaxSize, idsCountSince } from './stream-producer-ids.ts';

@@ -30,7 +30,7 @@ export function idmpDuration(streams: Streams, own: number): number {
 
 /** Most ids of each producer. */
 export function idmpMaxSize(streams: Streams, own: number): number {
-  return own === 0 ? streams.limits.streamIdmpMaxSize : streams.producers.mostIds(own);
+  return own === 0 ? streams.limits.streamIdmpMaxSize : streams.producers.maxIds(own);
 }
 
 /** The time from which on ids count, unix ms. */
@@ -59,7 +59,7 @@ export function noteId(
     producers.addToTotal(own, DUPLICATES_F64, 1);
   } else {
     const since = idsCountSince(streams, own, ctx.nowMs);
-    producers.add(own, producer, producersId, entryId, producers.mostIds(own), since);
+    producers.add(own, producer, producersId, entryId, producers.maxIds(own), since);
     producers.addToTotal(own, IDS_ADDED_F64, 1);
   }
   const effect = ctx.effect(1, 5);
@@ -79,7 +79,7 @@ function effectLimits(ctx: CommandContext, args: Args, streams: Streams, root: n
   effect.argText('IDMP-DURATION');
   effect.argNumber(streams.producers.duration(own));
   effect.argText('IDMP-MAXSIZE');
-  effect.argNumber(streams.producers.mostIds(own));
+  effect.argNumber(streams.producers.maxIds(own));
 }
 
 /**
@@ -112,15 +112,15 @@ export function xidmprecord(ctx: CommandContext, args: Args, reply: ReplyWriter)
 }
 
 /** Parses a setting of XCFGSET; NaN after an error reply. `before`: the value that was given before, 0: none. */
-function limitArgument(args: Args, at: number, before: number, most: number, unit: string, reply: ReplyWriter): number {
+function limitArgument(args: Args, at: number, before: number, max: number, unit: string, reply: ReplyWriter): number {
   const name = args.text(at).toUpperCase();
   if (before !== 0) {
     reply.error(`ERR ${name} specified multiple times`);
     return Number.NaN;
   }
   const value = longArgument(args, at + 1, reply);
-  if (Number.isNaN(value) || (value >= 1 && value <= most)) return value;
-  reply.error(`ERR ${name} must be between 1 and ${most} ${unit}`);
+  if (Number.isNaN(value) || (value >= 1 && value <= max)) return value;
+  reply.error(`ERR ${name} must be between 1 and ${max} ${unit}`);
   return Number.NaN;
 }
 
@@ -128,35 +128,35 @@ export function xcfgset(ctx: CommandContext, args: Args, reply: ReplyWriter): vo
   if (!typedWrite(ctx, 1, TYPE_STREAM, reply)) return;
   if (ctx.entry === 0) return reply.error(ERR.NO_SUCH_KEY);
   let duration = 0;
-  let mostIds = 0;
+  let maxIds = 0;
   for (let i = 2; i < args.count; i += 2) {
     const more = i + 1 < args.count;
     if (more && args.equalsIgnoreCase(i, 'idmp-duration')) {
       duration = limitArgument(args, i, duration, MAX_IDMP_DURATION_S, 'seconds', reply);
       if (Number.isNaN(duration)) return;
     } else if (more && args.equalsIgnoreCase(i, 'idmp-maxsize')) {
-      mostIds = limitArgument(args, i, mostIds, MAX_IDMP_IDS, 'entries', reply);
-      if (Number.isNaN(mostIds)) return;
+      maxIds = limitArgument(args, i, maxIds, MAX_IDMP_IDS, 'entries', reply);
+      if (Number.isNaN(maxIds)) return;
     } else {
       return reply.error(ERR.SYNTAX);
     }
   }
-  if (duration + mostIds === 0) return reply.error('ERR At least one parameter must be specified');
-  if (!setLimits(ctx, args, duration, mostIds)) return reply.error(ERR.OOM);
+  if (duration + maxIds === 0) return reply.error('ERR At least one parameter must be specified');
+  if (!setLimits(ctx, args, duration, maxIds)) return reply.error(ERR.OOM);
   reply.ok();
 }
 
 /** Sets the limits of the entry of the last look-up; 0: as before. If one changes, the stream forgets all ids. False: no memory. */
-function setLimits(ctx: CommandContext, args: Args, duration: number, mostIds: number): boolean {
+function setLimits(ctx: CommandContext, args: Args, duration: number, maxIds: number): boolean {
   const streams = streamsOf(ctx);
   const { producers } = streams;
   const root = ctx.ks.structure(ctx.entry);
   const own = streams.producersOf(root);
   duration ||= idmpDuration(streams, own);
-  mostIds ||= idmpMaxSize(streams, own);
-  if (own !== 0 && duration === producers.duration(own) && mostIds === producers.mostIds(own)) return true;
+  maxIds ||= idmpMaxSize(streams, own);
+  if (own !== 0 && duration === producers.duration(own) && maxIds === producers.maxIds(own)) return true;
   if (!ctx.reserve(producers.creationBytes())) return false;
-  const next = producers.create(duration, mostIds);
+  const next = producers.create(duration, maxIds);
   streams.setProducers(root, next);
   effectLimits(ctx, args, streams, root);
   ctx.dirty++;

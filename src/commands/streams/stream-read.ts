@@ -9,10 +9,10 @@ import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { TYPE_STREAM } from '../../storage/keyspace/entry.ts';
 import { WAITER_KIND } from '../../storage/shard/waiter-queues.ts';
-import { StreamId } from '../../storage/types/stream-id.ts';
+import { MAX_ID, StreamId } from '../../storage/types/stream-id.ts';
 import { STREAM_LAST_ID } from '../../storage/types/stream-value.ts';
 import { mayWait, waitForKeys } from '../blocking/blocking.ts';
-import { idArgument, isCharacterArgument, MAX_ID, replyEntry, streamsOf } from './stream-arguments.ts';
+import { idArgument, isCharacterArgument, replyEntry, streamsOf } from './stream-arguments.ts';
 import { StreamReadRequest } from './stream-read-request.ts';
 
 const request = new StreamReadRequest();
@@ -101,11 +101,11 @@ function serveRead(ctx: CommandContext, args: Args, reply: ReplyWriter): boolean
     start.copy(after[i]);
     start.increment();
     const entriesMark = reply.mark();
-    const most = lastOnly[i] ? 1 : request.count === 0 ? Number.POSITIVE_INFINITY : request.count;
+    const max = lastOnly[i] ? 1 : request.count === 0 ? Number.POSITIVE_INFINITY : request.count;
     let entries = 0;
     const cursor = streams.cursor;
     cursor.begin(streams.nodesOf(root), start, MAX_ID, lastOnly[i]);
-    while (entries < most && cursor.next()) {
+    while (entries < max && cursor.next()) {
       replyEntry(reply, cursor);
       entries++;
     }

@@ -4,11 +4,10 @@
  */
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import type { Args } from '../../resp/args.ts';
-import { StreamId } from '../../storage/types/stream-id.ts';
+import { MAX_ID, StreamId } from '../../storage/types/stream-id.ts';
 import { StreamIdList } from '../../storage/types/stream-id-list.ts';
 import type { TrimJudge } from '../../storage/types/stream-selective-trim.ts';
 import type { Streams } from '../../storage/types/stream-value.ts';
-import { MAX_ID } from './stream-arguments.ts';
 import { effectIds } from './stream-effects.ts';
 
 /** `keep`: the entry is deleted, and stays pending. `drop`: it also ends to be pending. `protect`: it is deleted only if no group refers to it. */

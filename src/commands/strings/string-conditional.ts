@@ -42,12 +42,12 @@ export function delex(ctx: CommandContext, args: Args, reply: ReplyWriter): void
 // ---- MSETEX
 
 const MSETEX_RULES = SET_RULES.filter((rule) => rule.word !== 'get' && !COMPARISON_RULES.includes(rule));
-const MOST_KEYS = 2 ** 31 - 1;
+const MAX_KEYS = 2 ** 31 - 1;
 const FIRST_KEY = 2;
 
 export function msetex(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   const keys = parseInteger(args.buf, args.starts[1], args.ends[1]);
-  if (!(keys >= 1 && keys <= MOST_KEYS)) return reply.error('ERR invalid numkeys value');
+  if (!(keys >= 1 && keys <= MAX_KEYS)) return reply.error('ERR invalid numkeys value');
   const end = FIRST_KEY + keys * 2;
   if (end > args.count) return reply.error('ERR wrong number of key-value pairs');
   if (!options.read(args, end, MSETEX_RULES, ctx.isRecord)) return reply.error(ERR.SYNTAX);

@@ -18,8 +18,8 @@ export function parseAclFile(text: string, path: string, users: Users): UserLine
     } else if (names.has(name)) {
       errors += `WARNING: Duplicate user '${name}' found on line ${i + 1}. `;
     } else {
-      const problem = users.check({ name, rules });
-      if (problem !== null) errors += `${place}: ${problem.message}. `;
+      const errorText = users.check({ name, rules });
+      if (errorText !== null) errors += `${place}: ${errorText.message}. `;
       names.add(name);
       lines.push({ name, rules });
     }

@@ -137,14 +137,14 @@ export class AclLog {
     for (let i = 0; i < texts.length; i++) this.write(slot, i, texts[i]);
   }
 
-  private trim(most: number): void {
+  private trim(max: number): void {
     const { order, words } = this;
-    const surplus = words[ENTRIES] - most;
+    const surplus = words[ENTRIES] - max;
     if (surplus <= 0) return;
     const dropped = order.slice(0, surplus);
     order.copyWithin(0, surplus, words[ENTRIES]);
-    order.set(dropped, most);
-    words[ENTRIES] = most;
+    order.set(dropped, max);
+    words[ENTRIES] = max;
   }
 
   private write(slot: number, text: number, latin1: string): void {

@@ -22,7 +22,7 @@ export class CommandCatalog {
   constructor(commands: readonly NamedCommand[], categories: readonly string[]) {
     this.commands = commands;
     this.categories = categories;
-    this.ids = commands.reduce((most, { id }) => Math.max(most, id + 1), 0);
+    this.ids = commands.reduce((max, { id }) => Math.max(max, id + 1), 0);
     this.byName = new Map(commands.map((command) => [command.fullName, command]));
     this.containers = new Set(commands.flatMap(({ parent }) => (parent === null ? [] : [parent])));
   }

@@ -11,7 +11,7 @@ const HASH = /^[0-9a-f]{64}$/;
 const HIDDEN = '(redacted)';
 
 /** Why rules cannot be applied, in Redis's words. */
-export interface RuleProblem {
+export interface RuleError {
   /** Without passwords. Null: a parenthesis is missing, and `message` says all. */
   readonly rule: string | null;
   readonly message: string;
@@ -55,7 +55,7 @@ export class User {
    * Applies the rules of ACL SETUSER in order. If one cannot be applied, the user is half changed: so apply new rules to a copy.
    * `allChannels`: as in the constructor.
    */
-  apply(rules: readonly string[], allChannels: boolean): RuleProblem | null {
+  apply(rules: readonly string[], allChannels: boolean): RuleError | null {
     const joined = joinSelectors(rules);
     if (typeof joined === 'string') return { rule: null, message: joined };
     for (const rule of joined) {
@@ -72,8 +72,8 @@ export class User {
 
   /** Makes this user the one that `text` describes. */
   replace(text: string): void {
-    const problem = this.apply(['reset', ...text.split(' ')], false);
-    if (problem !== null) throw new Error(`the description of user ${this.name} is not valid: ${problem.message}`);
+    const errorText = this.apply(['reset', ...text.split(' ')], false);
+    if (errorText !== null) throw new Error(`the description of user ${this.name} is not valid: ${errorText.message}`);
   }
 
   /** The user has been deleted. */

@@ -16,7 +16,7 @@ import { type LogRecord, RECORD_LOG_WORDS, SharedRecordLog } from '../../../nati
 import type { CommandCatalog } from './command-catalog.ts';
 import { DerivedKeys } from './derived-keys.ts';
 import { isOneWord } from './selector.ts';
-import { type RuleProblem, User } from './user.ts';
+import { type RuleError, User } from './user.ts';
 
 const LOG_BYTES = 1 << 28;
 const NEWEST_NUMBER = RECORD_LOG_WORDS;
@@ -28,15 +28,15 @@ const DEFAULT_NUMBER = 0;
 const SERVER_NUMBER = -1;
 /** Everything is allowed without a password, until settings or commands say otherwise. */
 const OPEN_TO_ALL = ['on', 'nopass', '~*', '&*', '+@all'];
-const NO_ROOM: RuleProblem = { rule: null, message: 'There is no room for more users' };
+const NO_ROOM: RuleError = { rule: null, message: 'There is no room for more users' };
 /** Every thread keeps the patterns of removed history rules, too. */
 const MAX_HISTORY_PATTERNS = 4096;
-const TOO_MANY_PATTERNS: RuleProblem = {
+const TOO_MANY_PATTERNS: RuleError = {
   rule: null,
   message: `there can be ${MAX_HISTORY_PATTERNS} different patterns until a restart`,
 };
-const BAD_NAME: RuleProblem = { rule: null, message: "Usernames can't contain spaces or null characters" };
-const EMPTY_NAME: RuleProblem = { rule: null, message: "Usernames can't be empty" };
+const BAD_NAME: RuleError = { rule: null, message: "Usernames can't contain spaces or null characters" };
+const EMPTY_NAME: RuleError = { rule: null, message: "Usernames can't be empty" };
 
 /** Every thread has all users on its heap. These are estimates for a user, and for each of its rules besides the text. */
 const USER_HEAP_BYTES = 2048;
@@ -179,14 +179,14 @@ export class Users {
   }
 
   /** Can the rules be applied to a new user? */
-  check({ name, rules }: UserLine): RuleProblem | null {
+  check({ name, rules }: UserLine): RuleError | null {
     return nameError(name) ?? this.newUser(name, -1).apply(rules, this.parts.opensChannels());
   }
 
   // ---- changes. Each returns null, or a problem, and then nothing has changed.
 
   /** ACL SETUSER: creates the user, or changes it. `isSetting`: the rules come from the configuration, which the heap's share does not limit. */
-  set(name: string, rules: readonly string[], isSetting = false): RuleProblem | null {
+  set(name: string, rules: readonly string[], isSetting = false): RuleError | null {
     return this.change(() => {
       const known = this.byName.get(name);
       const user = this.newUser(name, known?.number ?? this.newNumber());
@@ -197,20 +197,20 @@ export class Users {
   }
 
   /** Deletes those of the names that exist. */
-  delete(names: readonly string[]): RuleProblem | null {
+  delete(names: readonly string[]): RuleError | null {
     return this.change(() => names.filter((name) => this.byName.has(name)).map(deletion));
   }
 
   /** ACL LOAD: replaces all users. Those that exist already keep their connections. */
-  replaceAll(lines: readonly UserLine[]): RuleProblem | null {
+  replaceAll(lines: readonly UserLine[]): RuleError | null {
     return this.change(() => {
       const names = new Set(lines.map(({ name }) => name));
       const records = [...this.byName.keys()].filter((name) => !names.has(name) && name !== DEFAULT_USER).map(deletion);
       const all = names.has(DEFAULT_USER) ? lines : [{ name: DEFAULT_USER, rules: OPEN_TO_ALL }, ...lines];
       for (const { name, rules } of all) {
         const user = this.newUser(name, this.byName.get(name)?.number ?? this.newNumber());
-        const problem = user.apply(rules, this.parts.opensChannels());
-        if (problem !== null) return problem;
+        const errorText = user.apply(rules, this.parts.opensChannels());
+        if (errorText !== null) return errorText;
         records.push(recordOf(user));
       }
       return records;
@@ -218,7 +218,7 @@ export class Users {
   }
 
   /** Gives histories the rights of their keys. Call it with the text of the setting history-rule, before the rules take effect. */
-  protectHistories(rules: string): RuleProblem | null {
+  protectHistories(rules: string): RuleError | null {
     const patterns = rules.split(' ').filter((word, i) => i % 2 === 0 && word !== '');
     return this.change(() => {
       const known = this.derivedKeys.historyPatterns;
@@ -231,21 +231,21 @@ export class Users {
     return ++this.words[NEWEST_NUMBER];
   }
 
-  private change(decide: () => LogRecord[] | RuleProblem): RuleProblem | null {
-    let problem: RuleProblem | null = null;
+  private change(decide: () => LogRecord[] | RuleError): RuleError | null {
+    let errorText: RuleError | null = null;
     const hasRoom = this.log.change(() => {
       const decided = decide();
       if (Array.isArray(decided)) return decided;
-      problem = decided;
+      errorText = decided;
       return [];
     });
     this.parts.announce();
-    return hasRoom ? problem : NO_ROOM;
+    return hasRoom ? errorText : NO_ROOM;
   }
 }
 
 /** A name must read back as the second word of a line in an ACL file. */
-function nameError(name: string): RuleProblem | null {
+function nameError(name: string): RuleError | null {
   if (name === '') return EMPTY_NAME;
   return isOneWord(name) ? null : BAD_NAME;
 }

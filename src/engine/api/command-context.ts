@@ -30,10 +30,10 @@ import { MemoryRules } from './memory-rules.ts';
 import { type ChangeListeners, ModifiedKeys, reportNewKeys } from './modified-keys.ts';
 import type { Past } from './past.ts';
 import type { Placement } from './placement.ts';
-import type { RecordTaker, RecordWriter } from './record-taker.ts';
+import type { RecordSink, RecordWriter } from './record-sink.ts';
 import { Records } from './records.ts';
 import type { Session } from './session.ts';
-import type { StreamTaker } from './stream-taker.ts';
+import type { StreamSink } from './stream-sink.ts';
 import { recordValue } from './value-record.ts';
 
 // the compiler turns constants of this module into immediates
@@ -47,9 +47,9 @@ export interface CommandContextParts {
   spaces: readonly Keyspace[];
   shardOfSlot: Uint8Array;
   /** Who gets the records of changes; none: nothing is recorded. */
-  takers?: readonly RecordTaker[];
+  sinks?: readonly RecordSink[];
   /** Gets them, too, while there are replicas. */
-  stream?: StreamTaker;
+  stream?: StreamSink;
   /** This thread's counters. */
   counters: Float64Array;
   args: Args;
@@ -159,7 +159,7 @@ export class CommandContext {
   constructor(parts: CommandContextParts) {
     this.spaces = parts.spaces;
     this.shardOfSlot = parts.shardOfSlot;
-    this.records = new Records(parts.takers ?? [], parts.stream);
+    this.records = new Records(parts.sinks ?? [], parts.stream);
     this.counters = parts.counters;
     this.args = parts.args;
     this.reply = parts.reply;

@@ -11,7 +11,7 @@ import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 import type { Command, CommandTable } from './command.ts';
 import type { CommandContext } from './command-context.ts';
 import { keyPositions } from './command-keys.ts';
-import type { RecordWriter } from './record-taker.ts';
+import type { RecordWriter } from './record-sink.ts';
 import { type RecordStart, recordValue } from './value-record.ts';
 
 const FIRST_BYTES = 4096;

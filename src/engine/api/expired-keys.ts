@@ -37,17 +37,17 @@ export function removeExpiredKey(ctx: CommandContext, ks: Keyspace, db: number, 
 }
 
 /**
- * Removes up to `most` expired fields from the hash whose field expires first in this database, and the hash if no field is left. Returns
+ * Removes up to `max` expired fields from the hash whose field expires first in this database, and the hash if no field is left. Returns
  * the number of removed fields. 0: they stay for now, because the journal is full and the running command only reads.
  */
-export function removeExpiredFields(ctx: CommandContext, ks: Keyspace, db: number, most: number): number {
+export function removeExpiredFields(ctx: CommandContext, ks: Keyspace, db: number, max: number): number {
   if (!ctx.writes && ctx.records.isBehind(ks.shard, ctx.monotonicMs)) return 0;
   if (!ctx.leads(ks.shard)) return 0;
   const h = ks.fieldDeadlines.firstEntry(db);
   const { hashes } = ks.values;
   ks.charge(db, h);
   hashes.open(ks.structure(h), ks.encodingOf(h), ctx.nowMs);
-  hashes.collectLapsed(most, expiredFields);
+  hashes.collectLapsed(max, expiredFields);
   ks.key(h);
   const record = ctx.recordOnEntry(ks, db, h, 2 + expiredFields.length);
   record.argText('HDEL');

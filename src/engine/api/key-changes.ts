@@ -8,8 +8,8 @@ import { type Journal, publishTransaction } from '../../storage/journal/journal.
 import { POLICY } from '../../storage/journal/journal-memory.ts';
 
 /** An operation that changes more keys of a shard counts as a change of all of them. This bounds memory and the time under the latch. */
-export const MOST_NAMED_KEYS = 1024;
-const ALL_KEYS = MOST_NAMED_KEYS + 1;
+export const MAX_NAMED_KEYS = 1024;
+const ALL_KEYS = MAX_NAMED_KEYS + 1;
 
 export class KeyChanges {
   /** Some policy can hold replies. If it is false by mistake, replies only wait longer. */
@@ -36,8 +36,8 @@ export class KeyChanges {
 
   addKey(shard: number, hash: number): void {
     const count = this.counts[shard];
-    if (count >= MOST_NAMED_KEYS) return this.addAll(shard);
-    (this.hashes[shard] ??= new Int32Array(MOST_NAMED_KEYS))[count] = hash;
+    if (count >= MAX_NAMED_KEYS) return this.addAll(shard);
+    (this.hashes[shard] ??= new Int32Array(MAX_NAMED_KEYS))[count] = hash;
     this.setCount(shard, count + 1);
   }
 

@@ -24,8 +24,8 @@ import { STREAM_LAST_ID, TRIM } from '../../storage/types/stream-value.ts';
 import type { CommandContext } from './command-context.ts';
 
 /** Each change copies the whole value under the latch. Larger values are not kept. */
-const MOST_BYTES = 1 << 20;
-const MOST_ELEMENTS = 10_000;
+const MAX_BYTES = 1 << 20;
+const MAX_ELEMENTS = 10_000;
 const ELEMENTS_PER_STEP = 16;
 const SLACK_BYTES = 512 * 1024;
 const FIELDS = 3;
@@ -62,19 +62,19 @@ export function oldValueOf(ks: Keyspace, h: number): OldValue {
   const writer = writers.get(ks)!;
   writer.entry(h);
   const bytes = writer.type === TYPE_STRING ? writer.stringBytes() : payload(ks, writer);
-  if (bytes === null || bytes.length > MOST_BYTES) return NOT_KEPT;
+  if (bytes === null || bytes.length > MAX_BYTES) return NOT_KEPT;
   return { type: typeName(writer.type), value: bytes.toString('latin1'), expires: writer.deadline };
 }
 
 function payload(ks: Keyspace, writer: RdbValueWriter): Buffer | null {
-  if (ks.values.kind(writer.type).count(writer.word, writer.encoding) > MOST_ELEMENTS) return null;
+  if (ks.values.kind(writer.type).count(writer.word, writer.encoding) > MAX_ELEMENTS) return null;
   const { out } = writer;
   out.clear();
   out.packs = false;
   writer.forSkein = true;
   out.byte(writer.rdbType());
   writer.begin();
-  while (writer.step(ELEMENTS_PER_STEP)) if (out.pos > MOST_BYTES) return null;
+  while (writer.step(ELEMENTS_PER_STEP)) if (out.pos > MAX_BYTES) return null;
   out.sealPayload(0, RDB_VERSION);
   return out.buf.subarray(0, out.pos);
 }

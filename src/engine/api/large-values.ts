@@ -56,7 +56,7 @@ export class LargeValues {
   /** The same for source[start, end) in the long block `handle`. */
   replyBlock(arena: Arena, handle: number, source: Buffer, start: number, end: number, reply: ReplyWriter): void {
     const bytes = this.pinnedBytes + end - start;
-    if (reply.isCut || reply.pos + bytes > reply.most) return reply.cut(bytes);
+    if (reply.isCut || reply.pos + bytes > reply.max) return reply.cut(bytes);
     this.pinnedBytes = bytes;
     arena.pin(handle);
     const i = this.outCount++;

@@ -1,9 +1,9 @@
-/** Sends each record to all takers that want it (record-taker.ts). Without takers nothing is written. */
+/** Sends each record to all sinks that want it (record-sink.ts). Without sinks nothing is written. */
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 import type { Command } from './command.ts';
 import type { CommandContext } from './command-context.ts';
-import { NO_WRITER, type RecordTaker, type RecordWriter } from './record-taker.ts';
-import type { StreamTaker } from './stream-taker.ts';
+import { NO_WRITER, type RecordSink, type RecordWriter } from './record-sink.ts';
+import type { StreamSink } from './stream-sink.ts';
 
 /** Writes the same record to several places. */
 export class FanOut implements RecordWriter {
@@ -40,99 +40,99 @@ export class FanOut implements RecordWriter {
   }
 }
 
-/** The takers of one CommandContext. The methods are those of RecordTaker. */
+/** The sinks of one CommandContext. The methods are those of RecordSink. */
 export class Records {
-  readonly stream: StreamTaker | null;
-  private takers: readonly RecordTaker[];
-  private readonly withoutStream: readonly RecordTaker[];
-  private readonly withStream: readonly RecordTaker[];
+  readonly stream: StreamSink | null;
+  private sinks: readonly RecordSink[];
+  private readonly withoutStream: readonly RecordSink[];
+  private readonly withStream: readonly RecordSink[];
   private readonly fanOut = new FanOut();
 
   /** `stream`: gets records only while there are replicas. */
-  constructor(takers: readonly RecordTaker[], stream: StreamTaker | null = null) {
+  constructor(sinks: readonly RecordSink[], stream: StreamSink | null = null) {
     this.stream = stream;
-    this.takers = this.withoutStream = takers;
-    this.withStream = stream === null ? takers : [...takers, stream];
+    this.sinks = this.withoutStream = sinks;
+    this.withStream = stream === null ? sinks : [...sinks, stream];
   }
 
   /** `isStreaming`: there are replicas. Changes between operations only. */
   follow(isStreaming: boolean): void {
-    this.takers = isStreaming ? this.withStream : this.withoutStream;
+    this.sinks = isStreaming ? this.withStream : this.withoutStream;
   }
 
   /** The running operation writes to the replication stream. */
   get isStreaming(): boolean {
-    return this.takers !== this.withoutStream;
+    return this.sinks !== this.withoutStream;
   }
 
-  /** Does any taker record changes of this shard? */
+  /** Does any sink record changes of this shard? */
   isWanted(shard: number): boolean {
-    for (const taker of this.takers) if (taker.wants(shard)) return true;
+    for (const sink of this.sinks) if (sink.wants(shard)) return true;
     return false;
   }
 
   start(ctx: CommandContext, ks: Keyspace, db: number, argc: number): RecordWriter {
-    const { takers, fanOut } = this;
-    if (takers.length === 1) return takers[0].wants(ks.shard) ? takers[0].start(ctx, ks, db, argc) : NO_WRITER;
+    const { sinks, fanOut } = this;
+    if (sinks.length === 1) return sinks[0].wants(ks.shard) ? sinks[0].start(ctx, ks, db, argc) : NO_WRITER;
     fanOut.clear();
-    for (const taker of takers) if (taker.wants(ks.shard)) fanOut.add(taker.start(ctx, ks, db, argc));
+    for (const sink of sinks) if (sink.wants(ks.shard)) fanOut.add(sink.start(ctx, ks, db, argc));
     return fanOut.writer;
   }
 
   startForAll(ctx: CommandContext, db: number, argc: number): RecordWriter {
     this.fanOut.clear();
-    for (const taker of this.takers) this.fanOut.add(taker.startForAll(ctx, db, argc));
+    for (const sink of this.sinks) this.fanOut.add(sink.startForAll(ctx, db, argc));
     return this.fanOut.writer;
   }
 
   takeCommand(ctx: CommandContext, command: Command): void {
     const shard = ctx.held[0];
-    for (const taker of this.takers) {
-      if (!taker.wants(shard)) continue;
+    for (const sink of this.sinks) {
+      if (!sink.wants(shard)) continue;
       if (ctx.heldCount !== 1 || ctx.servesWaiter)
         throw new Error(`${command.fullName} changed something without naming its effects`);
-      taker.takeCommand(ctx, command);
+      sink.takeCommand(ctx, command);
     }
   }
 
   hasRoomForSwap(ctx: CommandContext, ks: Keyspace, a: number, b: number): boolean {
-    return this.takers.every((taker) => !taker.wants(ks.shard) || taker.hasRoomForSwap(ctx, ks, a, b));
+    return this.sinks.every((sink) => !sink.wants(ks.shard) || sink.hasRoomForSwap(ctx, ks, a, b));
   }
 
   swapped(ctx: CommandContext, ks: Keyspace, a: number, b: number): void {
-    for (const taker of this.takers) if (taker.wants(ks.shard)) taker.swapped(ctx, ks, a, b);
+    for (const sink of this.sinks) if (sink.wants(ks.shard)) sink.swapped(ctx, ks, a, b);
   }
 
   endCommand(ctx: CommandContext): void {
-    for (const taker of this.takers) taker.endCommand(ctx);
+    for (const sink of this.sinks) sink.endCommand(ctx);
   }
 
   publish(ctx: CommandContext): boolean {
     let isRecorded = false;
-    for (const taker of this.takers) isRecorded = taker.publish(ctx) || isRecorded;
+    for (const sink of this.sinks) isRecorded = sink.publish(ctx) || isRecorded;
     return isRecorded;
   }
 
   discard(): void {
-    for (const taker of this.takers) taker.discard();
+    for (const sink of this.sinks) sink.discard();
   }
 
   isBehind(shard: number, nowMs: number): boolean {
-    for (const taker of this.takers) if (taker.isBehind(shard, nowMs)) return true;
+    for (const sink of this.sinks) if (sink.isBehind(shard, nowMs)) return true;
     return false;
   }
 
   catchUp(shard: number): void {
-    for (const taker of this.takers) taker.catchUp(shard);
+    for (const sink of this.sinks) sink.catchUp(shard);
   }
 
   /** Includes the stream of a replica: it takes no records, but gets the master's command. */
   prepare(shard: number, start: number, end: number): void {
-    for (const taker of this.withStream) taker.prepare(shard, start, end);
+    for (const sink of this.withStream) sink.prepare(shard, start, end);
   }
 
   hasRoom(shard: number, bytes: number, isEstimate: boolean): boolean {
-    for (const taker of this.takers) if (!taker.hasRoom(shard, bytes, isEstimate)) return false;
+    for (const sink of this.sinks) if (!sink.hasRoom(shard, bytes, isEstimate)) return false;
     return true;
   }
 }

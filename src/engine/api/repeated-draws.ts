@@ -13,23 +13,23 @@ import { longArgument } from './integer-arguments.ts';
 /** Redis refuses this count, because its absolute value is not a 64-bit integer. */
 const MIN_INT64 = -(2n ** 63n);
 /** Redis doubles the count if the client wants pairs. */
-const MOST_PAIRS = 2 ** 62;
+const MAX_PAIRS = 2 ** 62;
 const COUNT_RANGE = `ERR value is out of range, value must between ${MIN_INT64 + 1n} and ${-MIN_INT64 - 1n}`;
-const MOST_BYTES = 128 * 1024 * 1024;
+const MAX_BYTES = 128 * 1024 * 1024;
 /** `$0\r\n\r\n` */
-const LEAST_ELEMENT_BYTES = 6;
-const TOO_LONG = `ERR the reply would be longer than ${MOST_BYTES} bytes`;
+const MIN_ELEMENT_BYTES = 6;
+const TOO_LONG = `ERR the reply would be longer than ${MAX_BYTES} bytes`;
 
 /** The count in argument 2, or NaN after an error reply. `pairs`: the option after it that asks for pairs (WITHVALUES, WITHSCORES). */
 export function drawnCount(args: Args, pairs: string, reply: ReplyWriter): number {
   const count = longArgument(args, 2, reply);
   if (Number.isNaN(count)) return count;
-  let problem: string | null = null;
-  if (count === -(2 ** 63) && parseInt64(args.buf, args.starts[2], args.ends[2]) === MIN_INT64) problem = COUNT_RANGE;
-  else if (args.count > 4 || (args.count === 4 && !args.equalsIgnoreCase(3, pairs))) problem = ERR.SYNTAX;
-  else if (args.count === 4 && Math.abs(count) > MOST_PAIRS) problem = ERR.OUT_OF_RANGE;
-  if (problem === null) return count;
-  reply.error(problem);
+  let errorText: string | null = null;
+  if (count === -(2 ** 63) && parseInt64(args.buf, args.starts[2], args.ends[2]) === MIN_INT64) errorText = COUNT_RANGE;
+  else if (args.count > 4 || (args.count === 4 && !args.equalsIgnoreCase(3, pairs))) errorText = ERR.SYNTAX;
+  else if (args.count === 4 && Math.abs(count) > MAX_PAIRS) errorText = ERR.OUT_OF_RANGE;
+  if (errorText === null) return count;
+  reply.error(errorText);
   return Number.NaN;
 }
 
@@ -45,8 +45,8 @@ export function openDrawn(count: number, arePairs: boolean, reply: ReplyWriter):
 
 /** Writes `count` elements of an array that begins at `mark`. If the reply becomes too long, an error replaces it. */
 export function drawRepeatedly(reply: ReplyWriter, mark: number, count: number, draw: () => void): void {
-  if (count * LEAST_ELEMENT_BYTES > MOST_BYTES) return refuse(reply, mark);
-  const end = Math.min(reply.most, mark + MOST_BYTES);
+  if (count * MIN_ELEMENT_BYTES > MAX_BYTES) return refuse(reply, mark);
+  const end = Math.min(reply.max, mark + MAX_BYTES);
   for (let i = 0; i < count; i++) {
     draw();
     if (reply.pos > end) return stop(reply, mark);
@@ -55,7 +55,7 @@ export function drawRepeatedly(reply: ReplyWriter, mark: number, count: number, 
 
 function stop(reply: ReplyWriter, mark: number): void {
   // beyond the output limit the connection is closed, so the reply does not matter
-  if (reply.pos > reply.most) return;
+  if (reply.pos > reply.max) return;
   refuse(reply, mark);
 }
 

@@ -18,7 +18,7 @@ export interface ServerControl {
   skipChecksums(on: boolean): void;
   /** DEBUG SLEEP: blocks this thread, which holds no latch. */
   sleepSync(ms: number): void;
-  /** The real path of a folder, relative to `base`; null: it does not exist. */
+  /** The real path of a directory, relative to `base`; null: it does not exist. */
   directory(base: string, path: string): string | null;
   /** Returns before the line is written. */
   log(text: string): void;

@@ -9,8 +9,8 @@ import type { Command } from './command.ts';
 import { isSecretArgument } from './secret-arguments.ts';
 
 const SETTINGS = {
-  request: { from: 'commandlog-request-larger-than', most: 'commandlog-large-request-max-len' },
-  reply: { from: 'commandlog-reply-larger-than', most: 'commandlog-large-reply-max-len' },
+  request: { from: 'commandlog-request-larger-than', max: 'commandlog-large-request-max-len' },
+  reply: { from: 'commandlog-reply-larger-than', max: 'commandlog-large-reply-max-len' },
 } as const;
 
 export class SizeLogs {
@@ -44,8 +44,8 @@ export class SizeLogs {
     client: SlowLogClient,
   ): void {
     if (command === null || bytes < loggedFrom(this.settings, what)) return;
-    const most = this.settings.number(SETTINGS[what].most);
-    log.add(args, (arg) => isSecretArgument(command, args, arg), bytes, this.nowMs(), client, most);
+    const max = this.settings.number(SETTINGS[what].max);
+    log.add(args, (arg) => isSecretArgument(command, args, arg), bytes, this.nowMs(), client, max);
   }
 }
 

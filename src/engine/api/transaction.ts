@@ -22,12 +22,12 @@ const QUEUED_BYTES = 64;
 export const QUEUED_HEAP_BYTES = 40;
 const MAX_SHARDS = 256;
 const FIRST_CHUNK_BYTES = 4096;
-const MOST_CHUNK_BYTES = 1 << 20;
+const MAX_CHUNK_BYTES = 1 << 20;
 const FIRST_WORDS = 512;
 /** Longer lists of words are not reused. */
 const KEPT_WORDS = 8192;
 /** Most unused transactions that a thread keeps for reuse. */
-const MOST_SPARE = 64;
+const MAX_SPARE = 64;
 
 const CHUNK = 0;
 const COUNT = 1;
@@ -87,7 +87,7 @@ export class Transaction {
     const last = this.chunks[this.chunks.length - 1];
     let at = this.used;
     if (at + length > last.length) {
-      this.chunks.push(Buffer.allocUnsafeSlow(Math.max(length, Math.min(last.length * 2, MOST_CHUNK_BYTES))));
+      this.chunks.push(Buffer.allocUnsafeSlow(Math.max(length, Math.min(last.length * 2, MAX_CHUNK_BYTES))));
       at = 0;
     }
     this.used = at + length;
@@ -175,7 +175,7 @@ export function newTransaction(): Transaction {
 
 /** Keeps the transaction for reuse. */
 export function endTransaction(transaction: Transaction): void {
-  if (spare.length >= MOST_SPARE) return;
+  if (spare.length >= MAX_SPARE) return;
   transaction.clear();
   spare.push(transaction);
 }

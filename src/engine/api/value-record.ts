@@ -6,8 +6,8 @@ import { NO_DEADLINE, TYPE_STRING } from '../../storage/keyspace/entry.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 import { payloadOf } from '../../storage/keyspace/rdb-payload.ts';
 import type { CommandContext } from './command-context.ts';
-import type { RecordWriter } from './record-taker.ts';
-import { NO_WRITER } from './record-taker.ts';
+import type { RecordWriter } from './record-sink.ts';
+import { NO_WRITER } from './record-sink.ts';
 
 /** Starts the record: Records, or a journal. */
 export interface RecordStart {

@@ -101,7 +101,7 @@ export class AtomicBatch {
     ctx.heldCount = count;
     if (writes && executor.journalLags()) {
       if (waits && priority) executor.latching.leavePriority();
-      if (waits) executor.awaitTakers();
+      if (waits) executor.awaitSinks();
       return BUSY;
     }
     if (waits ? !executor.latching.acquireWaiting(priority) : !executor.latching.acquire()) return BUSY;

@@ -13,11 +13,11 @@ import { WaiterQueues } from '../../storage/shard/waiter-queues.ts';
 import type { Users } from '../acl/users.ts';
 import type { CommandTable } from '../api/command.ts';
 import { CommandContext } from '../api/command-context.ts';
-import { JournalTaker } from '../api/journal-taker.ts';
+import { JournalSink } from '../api/journal-sink.ts';
 import type { Placement } from '../api/placement.ts';
-import type { RecordTaker } from '../api/record-taker.ts';
+import type { RecordSink } from '../api/record-sink.ts';
 import type { ServerContext } from '../api/session.ts';
-import { StreamTaker } from '../api/stream-taker.ts';
+import { StreamSink } from '../api/stream-sink.ts';
 import type { PushHub } from '../pubsub/push-hub.ts';
 import type { ScriptRuntime } from '../scripting/script-runtime.ts';
 import type { ClientRecords } from '../stats/client-records.ts';
@@ -74,8 +74,8 @@ export interface WorkerParts {
   ) => ServerContext;
   /** Gets the duration of each eviction cycle, in ms. */
   noteEviction?: (ms: number) => void;
-  /** Creates further takers of records, besides the journals. Called once for each CommandContext. */
-  otherTakers?: () => RecordTaker[];
+  /** Creates further sinks of records, besides the journals. Called once for each CommandContext. */
+  otherSinks?: () => RecordSink[];
   /** Null: there can be no replicas (tests). */
   replication?: StreamLog | null;
   /** One word with the timed command that runs (CommandTiming). */
@@ -121,13 +121,13 @@ export function executorParts(parts: WorkerParts): Omit<ExecutorParts, 'ctx'> {
   };
 }
 
-/** The takers of records, for one CommandContext. To add a taker, add it here. */
-function recordTakers({ journals, commands, otherTakers }: WorkerParts): RecordTaker[] {
-  return [new JournalTaker(journals, commands), ...(otherTakers?.() ?? [])];
+/** The sinks of records, for one CommandContext. To add a sink, add it here. */
+function recordSinks({ journals, commands, otherSinks }: WorkerParts): RecordSink[] {
+  return [new JournalSink(journals, commands), ...(otherSinks?.() ?? [])];
 }
 
-function streamTaker({ replication }: WorkerParts): StreamTaker | undefined {
-  return replication ? new StreamTaker(replication) : undefined;
+function streamSink({ replication }: WorkerParts): StreamSink | undefined {
+  return replication ? new StreamSink(replication) : undefined;
 }
 
 /** See ServerContext.propagate. */
@@ -147,8 +147,8 @@ export function createWorker(parts: WorkerParts): Engine {
     ...parts,
     spaces: access.spaces,
     shardOfSlot: access.shardOfSlot,
-    takers: recordTakers(parts),
-    stream: streamTaker(parts),
+    sinks: recordSinks(parts),
+    stream: streamSink(parts),
   });
   const shared = executorParts(parts);
   const executor = new Executor({ ...shared, ctx });
@@ -161,8 +161,8 @@ export function createWorker(parts: WorkerParts): Engine {
   });
   // blocked clients are served while another command runs
   const serving = new CommandContext({
-    ...{ ...parts, spaces: access.spaces, shardOfSlot: access.shardOfSlot, takers: recordTakers(parts) },
-    stream: streamTaker(parts),
+    ...{ ...parts, spaces: access.spaces, shardOfSlot: access.shardOfSlot, sinks: recordSinks(parts) },
+    stream: streamSink(parts),
     modified: ctx.modified,
     keyChanges: ctx.keyChanges,
   });

@@ -508,13 +508,13 @@ export class Dispatcher {
     this.executor.clockMs = this.server.nowMs();
     session.nowMs = this.server.monotonicMs();
     const start = reply.mark();
-    const { resp, most } = reply;
+    const { resp, max } = reply;
     reply.resp = session.resp;
-    reply.most = start + (session.peer?.outputRoom ?? 0);
+    reply.max = start + (session.peer?.outputRoom ?? 0);
     this.placement?.repeat(session);
     const outcome = this.dispatch(session, args);
     reply.resp = resp;
-    reply.most = most;
+    reply.max = max;
     if (outcome === ANSWERED) this.replies.complete(session, start);
     else if (session.blocked !== null) session.peer?.waits();
   };

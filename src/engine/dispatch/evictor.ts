@@ -25,7 +25,7 @@ import { KeySampler } from './key-sampler.ts';
 import type { MemoryBudget, MemoryLimit } from './memory-budget.ts';
 
 /** Evicting somewhat more than needed makes room for several commands. */
-const MOST_SPARE_BYTES = 1024;
+const MAX_SPARE_BYTES = 1024;
 const SPARE_SHARE = 1024;
 /** Blocks freed between two checks of the used memory. */
 const STEPS = 64;
@@ -52,7 +52,7 @@ export class Evictor {
   /** maxmemory-samples. */
   samples = 5;
   /** Milliseconds for which a command can be delayed. */
-  patienceMs = 0.5;
+  timeoutMs = 0.5;
   /** Memory is still to be freed: call `makeRoom` again in about a millisecond. */
   isBehind = false;
   private readonly executor: Executor;
@@ -135,8 +135,8 @@ export class Evictor {
     limit.canEvict = keys.choice !== CHOICE.none;
     if (!limit.canEvict && !this.ctx.spaces.some((ks) => ks.hasDropped)) return;
     const began = this.steadyMs();
-    const spare = Math.min(MOST_SPARE_BYTES, limit.maxBytes / SPARE_SHARE);
-    this.evictUntil(eviction, bytes + spare, began + this.patienceMs);
+    const spare = Math.min(MAX_SPARE_BYTES, limit.maxBytes / SPARE_SHARE);
+    this.evictUntil(eviction, bytes + spare, began + this.timeoutMs);
     this.leave();
     this.noteMs(this.steadyMs() - began);
   }

@@ -169,7 +169,7 @@ export class Executor {
     if (command.isWrite) {
       if (this.journalLags()) {
         if (priority) latching.leavePriority();
-        this.awaitTakers();
+        this.awaitSinks();
         return BUSY;
       }
       if (this.hasLargeValues(command, args)) {
@@ -447,7 +447,7 @@ export class Executor {
   }
 
   /** After `journalLags`: has the doorbell rung when writes can go on. A replica that has caught up rings all workers unasked. */
-  awaitTakers(): void {
+  awaitSinks(): void {
     if (this.ctx.records.stream?.isBehind() !== true) this.awaitJournal();
   }
 

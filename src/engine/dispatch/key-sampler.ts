@@ -9,13 +9,13 @@ import { type Candidate, EvictionPool } from './eviction-pool.ts';
 import type { RuleLimit, RuleLimits } from './rule-limits.ts';
 
 /** More would not make the choice better. */
-const MOST_SAMPLES = 64;
+const MAX_SAMPLES = 64;
 /**
  * Evictions that share their samples. Nearly every sampled key is a cache miss. The processor waits for many misses at once, but only if there is
  * nothing else to do between them.
  */
 const EVICTIONS_PER_SAMPLING = 8;
-/** Where rules choose among the keys: samples of MOST_SAMPLES keys that are searched at a time. */
+/** Where rules choose among the keys: samples of MAX_SAMPLES keys that are searched at a time. */
 const SEARCHES = 4;
 /** There is nothing to evict if no key was found after this number of samples for each key. */
 const SAMPLES_PER_KEY = 10;
@@ -25,7 +25,7 @@ export class KeySampler {
   private readonly ctx: CommandContext;
   /** Only keys of this rule are evicted; null: keys of all rules whose policies allow it. */
   private readonly own: RuleLimit | null;
-  private readonly sampled = new Int32Array(MOST_SAMPLES);
+  private readonly sampled = new Int32Array(MAX_SAMPLES);
   private policy: EvictionPolicy = { choice: CHOICE.none, onlyVolatile: false, usage: USAGE.recency };
   /** Usage mode for which the candidates were scored. */
   private usageMode: number = USAGE.recency;
@@ -72,9 +72,8 @@ export class KeySampler {
       if (this.own !== null && this.own.db >= 0 && this.own.db !== db) continue;
       const keys = this.policy.onlyVolatile ? ks.deadlines.count(db) : ks.count(db);
       if (keys === 0) continue;
-      const most = this.choice === CHOICE.random ? 1 : Math.min(samples * evictions, MOST_SAMPLES);
-      const count =
-        hasRules || this.hasMetKept ? this.search(ks, db, keys, most, rules) : this.fill(ks, db, keys, most);
+      const max = this.choice === CHOICE.random ? 1 : Math.min(samples * evictions, MAX_SAMPLES);
+      const count = hasRules || this.hasMetKept ? this.search(ks, db, keys, max, rules) : this.fill(ks, db, keys, max);
       if (count > 0) this.missed = 0;
       found ||= count > 0 || this.missed <= SAMPLES_PER_KEY * keys;
       this.load(ks, count);
@@ -99,25 +98,25 @@ export class KeySampler {
   }
 
   /** Fills `sampled`. Returns the number of entries. */
-  private fill(ks: Keyspace, db: number, keys: number, most: number): number {
+  private fill(ks: Keyspace, db: number, keys: number, max: number): number {
     const { sampled, ctx } = this;
-    if (!this.policy.onlyVolatile) return ks.sampleEntries(db, ctx.random32(), sampled, most);
-    if (this.choice === CHOICE.deadline && most < MOST_SAMPLES) {
+    if (!this.policy.onlyVolatile) return ks.sampleEntries(db, ctx.random32(), sampled, max);
+    if (this.choice === CHOICE.deadline && max < MAX_SAMPLES) {
       sampled[0] = ks.deadlines.firstEntry(db);
       return 1;
     }
-    for (let i = 0; i < most; i++) sampled[i] = ks.deadlines.entryAt(db, ctx.random32() % keys);
-    return most;
+    for (let i = 0; i < max; i++) sampled[i] = ks.deadlines.entryAt(db, ctx.random32() % keys);
+    return max;
   }
 
   /** As fill, with keys that the rules allow to evict. */
-  private search(ks: Keyspace, db: number, keys: number, most: number, rules: RuleLimits): number {
+  private search(ks: Keyspace, db: number, keys: number, max: number, rules: RuleLimits): number {
     const { sampled } = this;
     let kept = 0;
     for (let i = 0; i < SEARCHES && kept === 0; i++) {
-      const count = this.fill(ks, db, keys, MOST_SAMPLES);
+      const count = this.fill(ks, db, keys, MAX_SAMPLES);
       this.missed += count;
-      for (let k = 0; k < count && kept < most; k++)
+      for (let k = 0; k < count && kept < max; k++)
         if (this.isAllowed(ks, db, sampled[k], rules)) sampled[kept++] = sampled[k];
     }
     return kept;

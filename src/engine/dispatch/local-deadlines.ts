@@ -18,7 +18,7 @@ import { COUNTER } from '../stats/server-counters.ts';
 import type { Executor } from './executor.ts';
 
 /** A Map holds no more. Other keys stay in memory, hidden, until they are written again. */
-const MOST_KEYS = 2 ** 23;
+const MAX_KEYS = 2 ** 23;
 const SWEEP_MS = 2;
 const KEYS_PER_CLOCK = 64;
 
@@ -47,7 +47,7 @@ export class LocalDeadlines {
     if (deadline < 0 && this.deadlines.size === 0) return;
     const name = `${db} ${buf.toString('latin1', start, end)}`;
     if (deadline < 0) this.deadlines.delete(name);
-    else if (this.deadlines.size < MOST_KEYS) this.deadlines.set(name, deadline);
+    else if (this.deadlines.size < MAX_KEYS) this.deadlines.set(name, deadline);
     this.count();
   }
 

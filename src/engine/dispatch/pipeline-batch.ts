@@ -11,7 +11,7 @@
  * Invariant 2: the batch ends if another thread wants the latch, if a long value must be copied, or if the journal falls behind: under the
  *              latch nothing is written to a file, copied at length or waited for.
  * Invariant 3: a batch has at most as many commands as PipelineReader parses at once. With slow commands, all of which are timed, it ends
- *              after the one that passes MOST_MS.
+ *              after the one that passes MAX_MS.
  */
 
 import type { Args } from '../../resp/args.ts';
@@ -31,13 +31,13 @@ import type { CommandReplies } from './command-replies.ts';
 import type { CommandTiming } from './command-timing.ts';
 import type { Executor } from './executor.ts';
 import type { GateFacts } from './gate.ts';
-import { MOST_COMMANDS, type PipelineReader } from './pipeline-reader.ts';
+import { MAX_COMMANDS, type PipelineReader } from './pipeline-reader.ts';
 
 const COMMANDS_PROCESSED = COUNTER.commandsProcessed;
 /** Commands with longer arguments run alone, because they keep the latch longer. */
-const MOST_BYTES = 1024;
+const MAX_BYTES = 1024;
 /** Milliseconds for which a batch of timed commands keeps the latch: no longer than other threads spin for it. */
-const MOST_MS = SPIN_MICROS / 1000;
+const MAX_MS = SPIN_MICROS / 1000;
 const MINUS = 45;
 /** The time of an untimed command. */
 const UNTIMED = -1;
@@ -66,11 +66,11 @@ export class PipelineBatch {
   private readonly replies: CommandReplies;
   private readonly host: PipelineHost;
   /** By place in the pipeline: the time of the command in milliseconds, or UNTIMED. */
-  private readonly took = new Float64Array(MOST_COMMANDS);
+  private readonly took = new Float64Array(MAX_COMMANDS);
   /** By place in the pipeline: the result of CommandTiming.isExact. */
-  private readonly exact = new Uint8Array(MOST_COMMANDS);
+  private readonly exact = new Uint8Array(MAX_COMMANDS);
   /** By place in the pipeline: the size of a timed command's reply. */
-  private readonly replyBytes = new Int32Array(MOST_COMMANDS);
+  private readonly replyBytes = new Int32Array(MAX_COMMANDS);
   /** Where the reply of the last command begins. */
   lastReplyAt = 0;
   private stateBits = 0;
@@ -161,7 +161,7 @@ export class PipelineBatch {
         !ctx.large.active &&
         !latch.isSought() &&
         executor.isStateUnchanged() &&
-        this.lastEndedMs - this.firstBeganMs <= MOST_MS &&
+        this.lastEndedMs - this.firstBeganMs <= MAX_MS &&
         reply.pos <= stopAt;
     } while (continues && i < count && all[i].keyShard === shard && this.goes(session, commands[i], all[i]));
     latch.release();
@@ -210,7 +210,7 @@ export class PipelineBatch {
     return (
       command?.fitsPipelineBatch === true &&
       args.located !== 0 &&
-      args.ends[args.count - 1] - args.starts[0] <= MOST_BYTES &&
+      args.ends[args.count - 1] - args.starts[0] <= MAX_BYTES &&
       command.arityFits(args.count)
     );
   }

@@ -12,9 +12,9 @@ import type { Command, CommandTable } from '../api/command.ts';
 import type { Executor } from './executor.ts';
 
 /** Somewhat more than the loads that a core can have outstanding. */
-export const MOST_COMMANDS = 16;
+export const MAX_COMMANDS = 16;
 /** Hashing a longer key costs no more than comparing it. */
-const MOST_COMPARED_BYTES = 64;
+const MAX_COMPARED_BYTES = 64;
 
 export class PipelineReader {
   /** Arguments, Command and end of each command, in the first `count` places. */
@@ -27,11 +27,11 @@ export class PipelineReader {
   private readonly table: Pick<CommandTable, 'lookup'>;
   private inUse = false;
 
-  constructor(executor: Executor, table: Pick<CommandTable, 'lookup'> = executor.commands, most = MOST_COMMANDS) {
-    this.args = Array.from({ length: most }, () => new Args());
-    this.commands = new Array(most).fill(null);
-    this.ends = new Int32Array(most);
-    this.prefetcher = new Prefetcher(most);
+  constructor(executor: Executor, table: Pick<CommandTable, 'lookup'> = executor.commands, max = MAX_COMMANDS) {
+    this.args = Array.from({ length: max }, () => new Args());
+    this.commands = new Array(max).fill(null);
+    this.ends = new Int32Array(max);
+    this.prefetcher = new Prefetcher(max);
     this.table = table;
     this.executor = executor;
   }
@@ -99,7 +99,7 @@ export class PipelineReader {
     const start = args.starts[arg];
     const length = args.ends[arg] - start;
     const from = before.starts[at];
-    if (before.ends[at] - from !== length || length > MOST_COMPARED_BYTES) return false;
+    if (before.ends[at] - from !== length || length > MAX_COMPARED_BYTES) return false;
     const { buf } = args;
     const beforeBuf = before.buf;
     // keys mostly differ at their ends

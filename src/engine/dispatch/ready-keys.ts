@@ -237,7 +237,7 @@ export class ReadyKeys {
     else if (!this.latchFor(command)) return UNSETTLED;
     this.begin();
     reply.rewind(0);
-    reply.most = executor.memory.maxReplyBytes;
+    reply.max = executor.memory.maxReplyBytes;
     reply.resp = (who.options & REQUEST_OPTION.resp3) !== 0 ? 3 : 2;
     const isReady = command.spec.isReady;
     const waitsForTime = executor.isAhead && executor.waitsForTime(command.isWrite, ctx.nowMs);

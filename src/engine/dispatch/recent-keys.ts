@@ -15,7 +15,7 @@ const HASH = 1;
 const SHARD = 2;
 const LAST = 3;
 const BYTES = 4;
-const MOST_BYTES = (PLACE_WORDS - LAST) * 4;
+const MAX_BYTES = (PLACE_WORDS - LAST) * 4;
 
 export class RecentKeys {
   private readonly router: Pick<ShardRouter, 'locateAhead'>;
@@ -30,7 +30,7 @@ export class RecentKeys {
   locate(args: Args, arg: number): number {
     const start = args.starts[arg];
     const length = args.ends[arg] - start;
-    if (length < 4 || length > MOST_BYTES) return this.router.locateAhead(args, arg);
+    if (length < 4 || length > MAX_BYTES) return this.router.locateAhead(args, arg);
     const { words } = this;
     const view = this.views.of(args.buf);
     const end = start + length - 4;

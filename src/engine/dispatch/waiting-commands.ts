@@ -181,14 +181,14 @@ export class WaitingCommands {
     }
     executor.clockMs = server.nowMs();
     const start = reply.mark();
-    const { resp, most } = reply;
+    const { resp, max } = reply;
     reply.resp = item.resp;
-    reply.most = start + (item.session?.peer?.outputRoom ?? executor.memory.maxReplyBytes);
+    reply.max = start + (item.session?.peer?.outputRoom ?? executor.memory.maxReplyBytes);
     evictor.makeRoomFor(item.command, item.args, item.db);
     const bits = facts.stateBits();
     const outcome = placement === null ? this.run(item, bits, false) : this.runIfPlaced(item, bits, placement);
     reply.resp = resp;
-    reply.most = most;
+    reply.max = max;
     if (outcome === REDIRECT) {
       this.abandon(item);
       replies.redirect(item.session!, item.command, placement!.error, start);

@@ -12,7 +12,7 @@ import type { WatchedKey, WatchedKeys } from '../api/waiting.ts';
 import type { ClientRecords } from '../stats/client-records.ts';
 
 /** Most watches that EXEC removes under its latches. */
-const MOST_LATCHED = 64;
+const MAX_LATCHED = 64;
 /** The memory of a watch besides its key. Most of it is in the interest table, which one client must not fill either. */
 const WATCH_BYTES = 192;
 
@@ -76,7 +76,7 @@ export class Watches implements WatchedKeys {
   endLatched(session: Session): void {
     const { watched } = session;
     this.forget(session);
-    if (watched.length > MOST_LATCHED) this.cleanup.addInUnit(this.remove(watched));
+    if (watched.length > MAX_LATCHED) this.cleanup.addInUnit(this.remove(watched));
     else for (const { shard, watch } of watched) this.tables[shard].unwatch(watch);
   }
 

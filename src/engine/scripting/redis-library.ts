@@ -21,7 +21,7 @@ const FIRST_BYTES = 16 * 1024;
 /** A larger buffer is replaced after the call. */
 const KEPT_BYTES = 1024 * 1024;
 /** Scripts may spell a name in very many ways (GET, Get, gEt …): only the first ones are remembered. */
-const MOST_NAMES = 1000;
+const MAX_NAMES = 1000;
 /** A command takes about as long as this many steps, and one more for each BYTES_PER_STEP of its reply. */
 const COMMAND_STEPS = 50;
 const BYTES_PER_STEP = 16;
@@ -67,7 +67,7 @@ export class RedisLibrary {
     const { replies, args } = this;
     replies.resp = this.resp;
     const mark = replies.mark();
-    replies.most = mark + run.mostHeapBytes;
+    replies.max = mark + run.maxHeapBytes;
     if (!hasRoom()) throw new LuaError('stack overflow', 1);
     run.isInServer = true;
     const isAnswered = this.host.call(args, replies, this.commandOf(values[0] as string));
@@ -98,7 +98,7 @@ export class RedisLibrary {
     const known = this.commands.get(name);
     if (known !== undefined) return known;
     const found = this.host.find(this.args);
-    if (found !== null && this.commands.size < MOST_NAMES) this.commands.set(detachedText(name), found);
+    if (found !== null && this.commands.size < MAX_NAMES) this.commands.set(detachedText(name), found);
     return found;
   }
 

@@ -33,7 +33,7 @@ export class ScriptHeap {
   private otherBytes = 0;
 
   constructor() {
-    run.mostHeapBytes = this.maxBytes;
+    run.maxHeapBytes = this.maxBytes;
     run.collectGarbage = collectUntil;
   }
 

@@ -7,8 +7,8 @@ import { LuaTable, TableCursor } from '../../lua/runtime/table.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 
 /** Redis has a similar limit, because of its stack. */
-const MOST_DEPTH = 1000;
-const MOST_INTEGER = 2 ** 63;
+const MAX_DEPTH = 1000;
+const MAX_INTEGER = 2 ** 63;
 /** The longest string of V8 fits, with room to spare. */
 const MAX_RESULT_BYTES = 768 * 1024 * 1024;
 /** A header, or a value that is no string, takes about this much. */
@@ -34,14 +34,14 @@ export function writeResult(value: LuaValue, reply: ReplyWriter, scriptResp: 2 |
 /** Returns `bytes` plus the size of the value's reply, or TOO_DEEP. */
 function addSize(value: LuaValue, bytes: number, depth: number): number {
   if (!(value instanceof LuaTable)) return bytes + VALUE_BYTES + (typeof value === 'string' ? value.length : 0);
-  if (depth === MOST_DEPTH) return TOO_DEEP;
+  if (depth === MAX_DEPTH) return TOO_DEEP;
   let sum = bytes + VALUE_BYTES;
   const parts = value.hash === null ? value.array : partsOf(value);
   for (let i = 0; i < parts.length && parts[i] !== undefined; i++) {
     spend(VALUE_STEPS);
     sum = addSize(parts[i], sum, depth + 1);
     if (sum === TOO_DEEP) break;
-    if (sum > MAX_RESULT_BYTES || sum > run.mostHeapBytes) throw new LuaError('not enough memory');
+    if (sum > MAX_RESULT_BYTES || sum > run.maxHeapBytes) throw new LuaError('not enough memory');
   }
   return sum;
 }
@@ -72,7 +72,7 @@ function writeInteger(value: number, reply: ReplyWriter): void {
   const whole = Math.trunc(value);
   if (Number.isSafeInteger(whole)) reply.integer(whole + 0);
   // a conversion in C: what does not fit becomes the smallest integer
-  else reply.bigInteger(BigInt(whole >= -MOST_INTEGER && whole < MOST_INTEGER ? whole : -MOST_INTEGER));
+  else reply.bigInteger(BigInt(whole >= -MAX_INTEGER && whole < MAX_INTEGER ? whole : -MAX_INTEGER));
 }
 
 function writeBoolean(value: boolean, reply: ReplyWriter, resp: 2 | 3): void {
@@ -131,7 +131,7 @@ function writeEntries(table: LuaTable, isMap: boolean, reply: ReplyWriter, resp:
 
 function writeValues(values: readonly LuaValue[], count: number, reply: ReplyWriter, resp: 2 | 3): void {
   // beyond its output limit the client is disconnected
-  for (let i = 0; i < count && reply.pos <= reply.most; i++) write(values[i], reply, resp);
+  for (let i = 0; i < count && reply.pos <= reply.max; i++) write(values[i], reply, resp);
 }
 
 /** The keys of a table, each followed by its value if `withValues`. */

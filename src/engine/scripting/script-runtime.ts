@@ -148,7 +148,7 @@ export class ScriptRuntime {
   }
 
   /** For INFO. */
-  figures(): { scripts: number; scriptBytes: number; libraries: number; libraryBytes: number; functions: number } {
+  stats(): { scripts: number; scriptBytes: number; libraries: number; libraryBytes: number; functions: number } {
     const { store, libraries } = this;
     libraries.sync();
     return {

@@ -27,7 +27,7 @@ export interface CommandStatsMemory {
   threads: number;
 }
 
-export interface CommandFigures {
+export interface CommandTotals {
   calls: number;
   micros: number;
   rejected: number;
@@ -83,7 +83,7 @@ export class CommandStats {
   }
 
   /** Since the last reset. */
-  figures(command: number): CommandFigures {
+  stats(command: number): CommandTotals {
     const at = command * FIELDS;
     const calls = this.sum(at + CALLS);
     return { calls, micros: this.micros(at, calls), rejected: this.sum(at + REJECTED), failed: this.sum(at + FAILED) };

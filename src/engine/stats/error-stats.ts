@@ -92,7 +92,7 @@ export class ErrorStats {
   }
 
   /** Counts since the last reset, in the order in which the codes first appeared. */
-  figures(): { code: string; count: number }[] {
+  stats(): { code: string; count: number }[] {
     const used = Atomics.load(this.words, USED);
     const result: { code: string; count: number }[] = [];
     for (let place = 0; place < used; place++) {

@@ -115,17 +115,17 @@ export interface InfoReplication {
   readonly follows: boolean;
   /** A FAILOVER (src/storage/backlog/replication-memory.ts). */
   readonly failover: number;
-  readonly link: Pick<LinkState, 'state' | 'figures'>;
+  readonly link: Pick<LinkState, 'state' | 'stats'>;
   readonly applyError: { readonly text: string };
   readonly replicas: Pick<ReplicaTable, 'all' | 'countGood'>;
   readonly holdsWrites: boolean;
   readonly shutdownMs: number;
   keptBytes(): { backlog: number; replicas: number };
-  figures(): { head: number; first: number; secondOffset: number };
+  stats(): { head: number; first: number; secondOffset: number };
 }
 
 export interface InfoScripts {
-  figures(): { scripts: number; scriptBytes: number; libraries: number; libraryBytes: number; functions: number };
+  stats(): { scripts: number; scriptBytes: number; libraries: number; libraryBytes: number; functions: number };
 }
 
 /** Figures of pub/sub and client-side caching. */

@@ -145,7 +145,7 @@ function memory(source: InfoSource, fields: InfoFields): void {
   fields.add('allocator_allocated', allocated);
   fields.add('allocator_active', active);
   fields.add('allocator_resident', resident);
-  const { scripts, scriptBytes, libraries, libraryBytes, functions } = source.scripting.figures();
+  const { scripts, scriptBytes, libraries, libraryBytes, functions } = source.scripting.stats();
   const heapBytes = source.counters.sum('scriptHeapBytes');
   // scripts and functions share an engine
   fields.add('used_memory_vm_eval', heapBytes);
@@ -357,12 +357,12 @@ function cpu(_source: InfoSource, fields: InfoFields): void {
 
 function commandstats(source: InfoSource, fields: InfoFields, commands: readonly InfoCommand[]): void {
   for (const { name, ids } of commands) {
-    const figures = ids.map((id) => source.commandStats.figures(id));
-    const calls = sum(figures, (one) => one.calls);
-    const rejected = sum(figures, (one) => one.rejected);
-    const failed = sum(figures, (one) => one.failed);
+    const counts = ids.map((id) => source.commandStats.stats(id));
+    const calls = sum(counts, (one) => one.calls);
+    const rejected = sum(counts, (one) => one.rejected);
+    const failed = sum(counts, (one) => one.failed);
     if (calls + rejected + failed === 0) continue;
-    const micros = sum(figures, (one) => one.micros);
+    const micros = sum(counts, (one) => one.micros);
     // monitoring tools parse these by position
     const time = `usec=${Math.round(micros)},usec_per_call=${ratio(micros, calls)}`;
     fields.add(`cmdstat_${name}`, `calls=${calls},${time},rejected_calls=${rejected},failed_calls=${failed}`);
@@ -384,7 +384,7 @@ function latencystats(source: InfoSource, fields: InfoFields, commands: readonly
 }
 
 function errorstats(source: InfoSource, fields: InfoFields): void {
-  for (const { code, count } of source.errorStats.figures()) fields.add(`errorstat_${code}`, `count=${count}`);
+  for (const { code, count } of source.errorStats.stats()) fields.add(`errorstat_${code}`, `count=${count}`);
 }
 
 function cluster(source: InfoSource, fields: InfoFields): void {

@@ -130,10 +130,10 @@ export class SlowLog {
     }
   }
 
-  /** Drops the oldest entries until `most` are left. The caller has the lock. */
-  private trim(most: number): void {
+  /** Drops the oldest entries until `max` are left. The caller has the lock. */
+  private trim(max: number): void {
     const { words } = this;
-    while (words[ENTRIES] > most) {
+    while (words[ENTRIES] > max) {
       words[FREE_SLOTS + words[FREE]++] = words[ORDER + words[OLDEST]];
       words[OLDEST] = (words[OLDEST] + 1) % SLOWLOG_SLOTS;
       words[ENTRIES]--;

@@ -46,14 +46,14 @@ export class BusMessages {
   constructor(
     memory: PubsubMemory,
     outgoing: BusLogMemory,
-    { mostWorkers, hashKey }: { mostWorkers: number; hashKey: [number, number] },
+    { maxWorkers, hashKey }: { maxWorkers: number; hashKey: [number, number] },
     ringWorker: (worker: number) => void,
   ) {
     this.outgoing = busLog(outgoing);
     this.doorbell = new Doorbell(new Int32Array(outgoing.doorbell), 0);
     // this thread only publishes there, which needs no worker number of its own
     this.local = new EventLog(memory.log, 0, ringWorker);
-    this.registry = new SubscriptionRegistry(memory.registry, 0, mostWorkers, hashKey);
+    this.registry = new SubscriptionRegistry(memory.registry, 0, maxWorkers, hashKey);
   }
 
   /** Calls `send` for each message of this node's clients. `onLoss`: this thread fell a whole log behind, and has skipped messages. */

@@ -13,4 +13,4 @@ export type BusOrder = WithoutKeys<BusCommand> | LinkOrder;
 export const BUS_PORT_DISTANCE = 10_000;
 
 /** The highest epoch that a command may name. Epochs are doubles, and must be able to rise. */
-export const MOST_EPOCH = 2 ** 52;
+export const MAX_EPOCH = 2 ** 52;

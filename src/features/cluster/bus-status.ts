@@ -13,7 +13,7 @@ export interface LinkReport {
   unsentBytes: number;
 }
 
-export interface BusFigures {
+export interface BusStats {
   /** By node id. */
   contacts: Record<string, Contact | undefined>;
   links: LinkReport[];
@@ -24,44 +24,44 @@ export interface BusFigures {
   overflows: number;
 }
 
-export const NO_FIGURES: BusFigures = { contacts: {}, links: [], sent: [], received: [], overflows: 0 };
+export const NO_STATS: BusStats = { contacts: {}, links: [], sent: [], received: [], overflows: 0 };
 
 export interface BusStatusMemory {
-  figures: SharedArrayBuffer;
+  stats: SharedArrayBuffer;
   /** One Int32. */
   linkKills: SharedArrayBuffer;
 }
 
 /** A node and its two links need 400 bytes. */
-const FIGURES_BYTES = 1 << 24;
+const STATS_BYTES = 1 << 24;
 
 export function createBusStatus(): BusStatusMemory {
-  return { figures: sparseBytes(FIGURES_BYTES), linkKills: new SharedArrayBuffer(4) };
+  return { stats: sparseBytes(STATS_BYTES), linkKills: new SharedArrayBuffer(4) };
 }
 
 export class BusStatus {
-  private readonly json: SharedJson<BusFigures>;
+  private readonly json: SharedJson<BusStats>;
   private readonly linkKills: Int32Array;
 
   constructor(memory: BusStatusMemory) {
-    this.json = new SharedJson(memory.figures);
+    this.json = new SharedJson(memory.stats);
     this.linkKills = new Int32Array(memory.linkKills);
   }
 
-  get figures(): BusFigures {
-    return this.json.read() ?? NO_FIGURES;
+  get stats(): BusStats {
+    return this.json.read() ?? NO_STATS;
   }
 
-  publish(figures: BusFigures): void {
-    this.json.write(figures);
+  publish(stats: BusStats): void {
+    this.json.write(stats);
   }
 
   get linkCount(): number {
-    return this.figures.links.length;
+    return this.stats.links.length;
   }
 
   get unsentBytes(): number {
-    return this.figures.links.reduce((sum, link) => sum + link.unsentBytes, 0);
+    return this.stats.links.reduce((sum, link) => sum + link.unsentBytes, 0);
   }
 
   /** A DEBUG CLUSTERLINK KILL is on its way to the cluster thread. Published messages take a shorter way, and must not overtake it. */

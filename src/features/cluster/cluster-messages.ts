@@ -16,4 +16,4 @@ export type ClusterToWorker =
 
 export type ClusterFromWorker =
   | { kind: 'slots-dropped' }
-  | { kind: 'import-worked'; request: number; problem: string | null };
+  | { kind: 'import-worked'; request: number; errorText: string | null };

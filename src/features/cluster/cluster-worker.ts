@@ -36,7 +36,7 @@ export function clusterWorkerPart(worker: WorkerThread): WorkerPart {
   const messages: MessageHandlers<ClusterToWorker> = {
     'drop-slots': ({ slots }) => dropSlots(worker, slots),
     'import-work': async ({ request, work }) =>
-      control.send({ kind: 'import-worked', request, problem: await doImportWork(worker, work) }),
+      control.send({ kind: 'import-worked', request, errorText: await doImportWork(worker, work) }),
   };
   return {
     messages,

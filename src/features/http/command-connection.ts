@@ -1,10 +1,10 @@
 /** What the HTTP port needs of its worker: connections on which commands run as for any other client. */
 import type { Socket } from 'node:net';
 import type { ServerContext } from '../../engine/api/session.ts';
-import type { CommandConnection, ReplyTaker } from '../../server/net/local-socket.ts';
+import type { CommandConnection, ReplySink } from '../../server/net/local-socket.ts';
 
 export interface HttpWorker {
   readonly server: ServerContext;
   /** `socket`: the one of which the commands come, for CLIENT LIST. Null: there are too many clients. */
-  open(socket: Socket, taker: ReplyTaker): CommandConnection | null;
+  open(socket: Socket, sink: ReplySink): CommandConnection | null;
 }

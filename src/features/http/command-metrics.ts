@@ -8,9 +8,9 @@ import type { MetricText } from './metric-text.ts';
 export function addCommandMetrics(metrics: MetricText, server: ServerContext): void {
   const { commandStats, latencyHistograms, settings } = server;
   const used = infoCommands(server.commands).flatMap(({ name, ids }) => {
-    const figures = ids.map((id) => commandStats.figures(id));
+    const stats = ids.map((id) => commandStats.stats(id));
     const sum = (key: 'calls' | 'micros' | 'rejected' | 'failed'): number =>
-      figures.reduce((total, one) => total + one[key], 0);
+      stats.reduce((total, one) => total + one[key], 0);
     const [calls, rejected, failed] = [sum('calls'), sum('rejected'), sum('failed')];
     return calls + rejected + failed === 0 ? [] : [{ name, ids, calls, rejected, failed, micros: sum('micros') }];
   });
@@ -62,7 +62,7 @@ export function addDatabaseMetrics(metrics: MetricText, server: ServerContext): 
 /** Errors, SLOWLOG, LATENCY and some settings. */
 export function addLogMetrics(metrics: MetricText, server: ServerContext): void {
   const { slowLog, latencyEvents, errorStats, settings } = server;
-  const errors = errorStats.figures();
+  const errors = errorStats.stats();
   metrics.each(
     'redis_errors_total',
     'counter',

@@ -10,7 +10,7 @@ const REFUSED: ReadonlySet<string> = new Set([
   ...['monitor', 'hello', 'client|reply', 'psync', 'sync', 'replconf'],
 ]);
 /** Names are remembered up to this number: clients could send endless ways to write one. */
-const MOST_NAMES = 2000;
+const MAX_NAMES = 2000;
 
 /** Matches every number that a double might not give back as it was written, and some strings. */
 const INEXACT_NUMBER = /[[,]\s*(-0|-?\d{16}|-?\d{1,15}[.eE])/;
@@ -34,8 +34,8 @@ function keepDigits(this: unknown, _name: string, value: unknown, context?: { so
 export function readBatch(value: unknown, table: CommandTable): CommandWords[] | string {
   if (!Array.isArray(value) || value.length === 0) return NO_COMMANDS;
   for (const command of value) {
-    const problem = checkWords(command) ?? findRefused(command, table);
-    if (problem !== null) return problem;
+    const errorText = checkWords(command) ?? findRefused(command, table);
+    if (errorText !== null) return errorText;
   }
   return value;
 }
@@ -68,7 +68,7 @@ export function findRefused(words: readonly CommandArgument[], table: CommandTab
     command = table.byName(name);
     // the command itself will fail
     if (command === null) return null;
-    if (known.size < MOST_NAMES) known.set(name, command);
+    if (known.size < MAX_NAMES) known.set(name, command);
   }
   const fullName = command.subcommands === null ? command.fullName : `${command.fullName}|${words[1]}`.toLowerCase();
   return REFUSED.has(fullName) ? `ERR Command is not available: '${fullName.replace('|', ' ')}'` : null;

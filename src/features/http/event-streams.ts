@@ -5,7 +5,7 @@
  *   data: message,news,hello
  */
 import { ReplyWriter } from '../../resp/reply-writer.ts';
-import type { ReplyTaker } from '../../server/net/local-socket.ts';
+import type { ReplySink } from '../../server/net/local-socket.ts';
 import type { HttpExchange } from './http-exchange.ts';
 import { CommandError, type ReplyValue, readReplies, replyEnd } from './reply-values.ts';
 
@@ -28,7 +28,7 @@ export function streamEvents(exchange: HttpExchange): void {
   exchange.client.run([words], new EventStream(exchange));
 }
 
-class EventStream implements ReplyTaker {
+class EventStream implements ReplySink {
   private readonly exchange: HttpExchange;
   private hasBegun = false;
   /** Bytes of replies whose events wait for the client. They count for client-output-buffer-limit. */

@@ -12,7 +12,7 @@ import type { User } from '../../engine/acl/user.ts';
 import { authenticate, WRONG_PASSWORD } from '../../engine/api/authentication.ts';
 import { REPLY_MODE } from '../../engine/api/reply-mode.ts';
 import type { ServerContext, Session } from '../../engine/api/session.ts';
-import type { CommandConnection, ReplyTaker } from '../../server/net/local-socket.ts';
+import type { CommandConnection, ReplySink } from '../../server/net/local-socket.ts';
 import type { HttpWorker } from './command-connection.ts';
 import { CommandFrames, type CommandWords } from './command-frames.ts';
 import type { Credentials } from './credentials.ts';
@@ -21,7 +21,7 @@ import type { HttpExchange } from './http-exchange.ts';
 const frames = new CommandFrames();
 
 /** A client that sends more requests before it gets an answer is disconnected. */
-const MOST_WAITING = 1000;
+const MAX_WAITING = 1000;
 /** The waiting requests of a client that has not logged in may use this much of the heap. */
 const MAX_ANONYMOUS_WAITING_BYTES = 64 * 1024;
 
@@ -38,12 +38,12 @@ export interface RequestBudgets {
   readonly users: HeapBudget;
 }
 
-export class HttpClient implements ReplyTaker {
+export class HttpClient implements ReplySink {
   readonly socket: Socket;
   private readonly worker: HttpWorker;
   private connection: CommandConnection | null = null;
   /** Of the request that is being answered. */
-  private taker: ReplyTaker | null = null;
+  private sink: ReplySink | null = null;
   /** The Authorization header with which the session began. */
   private authorization = '';
   private user: User | null = null;
@@ -79,7 +79,7 @@ export class HttpClient implements ReplyTaker {
 
   private enqueue(exchange: HttpExchange): void {
     const waiting = (this.waiting ??= new Denque());
-    if (waiting.length >= MOST_WAITING) this.disconnect();
+    if (waiting.length >= MAX_WAITING) this.disconnect();
     else if (this.reserve(exchange, exchange.heapBytes)) waiting.push(exchange);
   }
 
@@ -106,7 +106,7 @@ export class HttpClient implements ReplyTaker {
 
   /** The request has been answered. The next one waits until the system has taken the response, so unread responses do not pile up. */
   finish(exchange: HttpExchange): void {
-    this.taker = null;
+    this.sink = null;
     if (!this.isClosed) this.account.release(exchange.reservedBytes);
     const { response } = exchange;
     const { connection } = this;
@@ -158,10 +158,10 @@ export class HttpClient implements ReplyTaker {
     this.connection = this.worker.open(this.socket, this);
     if (this.connection === null) return TOO_MANY_CLIENTS;
     const { session } = this.connection;
-    const problem = authorization === '' ? null : this.authenticate(session, credentials);
-    if (problem !== null || !session.authenticated) {
+    const errorText = authorization === '' ? null : this.authenticate(session, credentials);
+    if (errorText !== null || !session.authenticated) {
       this.leave();
-      return problem ?? NO_PASSWORD;
+      return errorText ?? NO_PASSWORD;
     }
     this.authorization = authorization;
     this.user = session.user;
@@ -181,10 +181,10 @@ export class HttpClient implements ReplyTaker {
   }
 
   /** Runs commands for the present request. */
-  run(commands: readonly CommandWords[], taker: ReplyTaker): void {
+  run(commands: readonly CommandWords[], sink: ReplySink): void {
     // the server may have closed it while the request was read
-    if (this.connection === null) return taker.onClosed();
-    this.taker = taker;
+    if (this.connection === null) return sink.onClosed();
+    this.sink = sink;
     frames.write(commands);
     this.connection.run(frames.buf, 0, frames.end);
   }
@@ -201,11 +201,11 @@ export class HttpClient implements ReplyTaker {
     connection?.close();
   };
 
-  // ---- ReplyTaker
+  // ---- ReplySink
 
   onReplies(buf: Buffer, start: number, end: number): boolean {
     try {
-      return this.taker === null || this.taker.onReplies(buf, start, end);
+      return this.sink === null || this.sink.onReplies(buf, start, end);
     } catch (error) {
       // other clients' replies are being sent, too
       this.server.control.log(`An HTTP answer has failed: ${error instanceof Error ? error.stack : error}`);
@@ -216,9 +216,9 @@ export class HttpClient implements ReplyTaker {
 
   onClosed(): void {
     this.connection = null;
-    const { taker } = this;
-    this.taker = null;
-    taker?.onClosed();
+    const { sink } = this;
+    this.sink = null;
+    sink?.onClosed();
   }
 }
 

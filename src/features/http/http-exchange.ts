@@ -83,9 +83,9 @@ export class HttpExchange implements BodyHolder {
     if (client.isEntered(authorization)) return true;
     const isUser = (name: string): boolean => client.server.users.find(name) !== null;
     const credentials = (header === undefined ? readToken : readCredentials)(authorization, isUser);
-    const problem = client.enter(authorization, credentials);
-    if (problem !== null) this.fail(problem === TOO_MANY_CLIENTS ? 503 : 401, problem);
-    return problem === null;
+    const errorText = client.enter(authorization, credentials);
+    if (errorText !== null) this.fail(errorText === TOO_MANY_CLIENTS ? 503 : 401, errorText);
+    return errorText === null;
   }
 
   // ---- commands
@@ -119,15 +119,15 @@ export class HttpExchange implements BodyHolder {
   /** Reads the whole body. Answers itself if it is too long, and ends if the client does. */
   readBody(take: (body: Buffer) => void): void {
     const { request } = this;
-    const most = this.client.server.settings.number('http-max-body');
+    const max = this.client.server.settings.number('http-max-body');
     let body: Buffer = NO_BYTES;
     let bytes = 0;
     // One buffer collects the body, because a client may send millions of tiny chunks.
     const add = (chunk: Buffer): void => {
       const total = bytes + chunk.length;
-      if (total > most) return refuse();
+      if (total > max) return refuse();
       if (bytes === 0) body = chunk;
-      else if (total > body.length) body = Buffer.concat([body.subarray(0, bytes), chunk], Math.min(2 * total, most));
+      else if (total > body.length) body = Buffer.concat([body.subarray(0, bytes), chunk], Math.min(2 * total, max));
       else chunk.copy(body, bytes);
       bytes = total;
     };
@@ -135,10 +135,10 @@ export class HttpExchange implements BodyHolder {
       request.off('data', add);
       request.off('end', end);
       this.response.shouldKeepAlive = false;
-      this.fail(413, `ERR the body is longer than ${most} bytes (http-max-body)`);
+      this.fail(413, `ERR the body is longer than ${max} bytes (http-max-body)`);
     };
     const end = (): void => this.attempt(() => take(body.subarray(0, bytes)));
-    if (Number(request.headers['content-length']) > most) return refuse();
+    if (Number(request.headers['content-length']) > max) return refuse();
     request.on('data', add);
     request.on('end', end);
   }

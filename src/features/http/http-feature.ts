@@ -13,7 +13,7 @@ export const HTTP: Feature = {
     const sockets = new HttpSockets({
       server,
       finished: () => worker.countFinished(),
-      open: (socket, taker) => clients.open(socket, taker),
+      open: (socket, sink) => clients.open(socket, sink),
     });
     worker.host.atExit(() => sockets.close());
     if (settings.number('http-port') !== 0) void sockets.load();

@@ -5,7 +5,7 @@ import { answerLiveness, answerReadiness } from './health-checks.ts';
 import type { HttpExchange } from './http-exchange.ts';
 import { answerMetrics } from './metrics.ts';
 import { runFromBody, runFromPath, runPipeline, runTransaction } from './rest-commands.ts';
-import { answerFigures } from './server-figures.ts';
+import { answerStats } from './server-stats.ts';
 
 export interface Route {
   readonly methods: readonly string[];
@@ -36,7 +36,7 @@ const ROUTES: ReadonlyMap<string, Route> = new Map<string, Route>([
   ['dashboard', { methods: READ, needs: 'nobody', answer: answerDashboard }],
   ...['subscribe', 'psubscribe', 'monitor'].map((name) => [name, STREAM] as const),
   ['metrics', { methods: READ, needs: 'metrics', answer: answerMetrics }],
-  ['figures', { methods: READ, needs: 'info', answer: answerFigures }],
+  ['figures', { methods: READ, needs: 'info', answer: answerStats }],
 ]);
 
 const HOME: Route = { methods: READ, needs: 'nobody', answer: (exchange) => exchange.redirect('/dashboard/') };

@@ -13,7 +13,7 @@ import type { HttpExchange } from './http-exchange.ts';
 import { addInfoMetrics } from './info-metrics.ts';
 import { MetricText } from './metric-text.ts';
 import { addRaftMetrics } from './raft-metrics.ts';
-import { type ShardFigures, shardFigures, workerFigures } from './server-figures.ts';
+import { type ShardStats, shardStats, workerStats } from './server-stats.ts';
 
 export function answerMetrics(exchange: HttpExchange): void {
   exchange.send(200, 'text/plain; version=0.0.4; charset=utf-8', metricsOf(exchange.client.server));
@@ -34,7 +34,7 @@ function metricsOf(server: ServerContext): string {
 function addSkeinMetrics(metrics: MetricText, server: ServerContext): void {
   metrics.begin('skein_info', 'gauge', 'Versions.');
   metrics.sample('skein_info', { version: SKEIN_VERSION, node_version: process.versions.node }, 1);
-  const workers = workerFigures(server).map((figures, worker) => ({ worker, ...figures }));
+  const workers = workerStats(server).map((stats, worker) => ({ worker, ...stats }));
   const byWorker = ({ worker }: { worker: number }): { worker: number } => ({ worker });
   const worker = (name: string, type: 'gauge' | 'counter', help: string, value: (one: (typeof workers)[0]) => number) =>
     metrics.each(`skein_worker_${name}`, type, help, workers, byWorker, value);
@@ -42,8 +42,8 @@ function addSkeinMetrics(metrics: MetricText, server: ServerContext): void {
   worker('commands_total', 'counter', 'Commands that the worker has run.', ({ commands }) => commands);
   worker('busy_seconds_total', 'counter', 'Time in which its event loop was not idle.', ({ busyMs }) => busyMs / 1000);
 
-  const shards = Array.from(server.spaces.keys(), (shard) => ({ shard, ...shardFigures(server, shard) }));
-  const shard = (name: string, type: 'gauge' | 'counter', help: string, value: (one: ShardFigures) => number): void =>
+  const shards = Array.from(server.spaces.keys(), (shard) => ({ shard, ...shardStats(server, shard) }));
+  const shard = (name: string, type: 'gauge' | 'counter', help: string, value: (one: ShardStats) => number): void =>
     metrics.each(`skein_shard_${name}`, type, help, shards, ({ shard }) => ({ shard }), value);
   shard('keys', 'gauge', 'Keys of the shard.', ({ keys }) => keys);
   shard('memory_bytes', 'gauge', 'Memory that its data uses.', ({ bytes }) => bytes);

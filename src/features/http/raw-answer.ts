@@ -1,10 +1,10 @@
 /** Sends the replies of commands as they are: Upstash's response format `resp2`. */
 
-import type { ReplyTaker } from '../../server/net/local-socket.ts';
+import type { ReplySink } from '../../server/net/local-socket.ts';
 import type { HttpExchange } from './http-exchange.ts';
 import { replyEnd } from './reply-values.ts';
 
-export class RawAnswer implements ReplyTaker {
+export class RawAnswer implements ReplySink {
   private readonly exchange: HttpExchange;
   /** Replies that are still missing. */
   private missing: number;

@@ -1,7 +1,7 @@
 /** Sends the replies of commands as JSON. A long answer is sent in parts, as fast as the client takes them. */
 
 import Denque from 'denque';
-import type { ReplyTaker } from '../../server/net/local-socket.ts';
+import type { ReplySink } from '../../server/net/local-socket.ts';
 import type { HttpExchange } from './http-exchange.ts';
 import type { JsonReplies } from './json-replies.ts';
 
@@ -15,7 +15,7 @@ interface Range {
   end: number;
 }
 
-export class RestAnswer implements ReplyTaker {
+export class RestAnswer implements ReplySink {
   private readonly exchange: HttpExchange;
   private readonly json: JsonReplies;
   /** The status tells whether the one command has failed. */

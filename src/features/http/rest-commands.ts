@@ -45,9 +45,9 @@ function readJson(exchange: HttpExchange, take: (value: unknown) => void): void 
 
 export function runFromBody(exchange: HttpExchange): void {
   readJson(exchange, (words) => {
-    const problem = checkWords(words);
-    if (problem === null) runOne(exchange, words as CommandWords);
-    else exchange.fail(400, problem);
+    const errorText = checkWords(words);
+    if (errorText === null) runOne(exchange, words as CommandWords);
+    else exchange.fail(400, errorText);
   });
 }
 

@@ -1,20 +1,20 @@
 /** Takes the replies of a transaction: OK for MULTI, QUEUED for each command, and the reply of EXEC, which alone is the answer. */
 
-import type { ReplyTaker } from '../../server/net/local-socket.ts';
+import type { ReplySink } from '../../server/net/local-socket.ts';
 import type { HttpExchange } from './http-exchange.ts';
 import { replyEnd } from './reply-values.ts';
 
 const MINUS = 45;
 
-export class TransactionAnswer implements ReplyTaker {
+export class TransactionAnswer implements ReplySink {
   private readonly exchange: HttpExchange;
-  private readonly answer: ReplyTaker;
+  private readonly answer: ReplySink;
   /** Replies before that of EXEC. */
   private before: number;
   /** Why there is no transaction. */
   private error = '';
 
-  constructor(exchange: HttpExchange, commands: number, answer: ReplyTaker) {
+  constructor(exchange: HttpExchange, commands: number, answer: ReplySink) {
     this.exchange = exchange;
     this.answer = answer;
     this.before = commands + 1;

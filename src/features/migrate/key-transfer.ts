@@ -10,7 +10,7 @@ import { STATE, WAIT_BITS } from '../../storage/shard/shared-memory.ts';
 import { dumpKey, findKey } from './key-dump.ts';
 import type { KeyMoveOrder, SlotRules } from './key-move.ts';
 import type { LinkCache } from './link-cache.ts';
-import { removeStrayCopies, STRAY_PATIENCE_MS } from './stray-copies.ts';
+import { removeStrayCopies, STRAY_TIMEOUT_MS } from './stray-copies.ts';
 import { TargetError, type TargetLink, type Words } from './target-link.ts';
 
 const BATCH_BYTES = 1 << 20;
@@ -80,11 +80,11 @@ export class KeyTransfer {
     }
     if (this.doubtful.length > 0 && !order.copies && this.isMigrating()) {
       failEarly(this.error!);
-      const problem = await removeStrayCopies(links, order, this.doubtful, this.isMigrating);
-      if (problem !== null)
+      const errorText = await removeStrayCopies(links, order, this.doubtful, this.isMigrating);
+      if (errorText !== null)
         worker.control.logAt(
           'warning',
-          `MIGRATE has failed, and ${order.host}:${order.port} may keep copies of ${this.doubtful.length} keys: ${problem}`,
+          `MIGRATE has failed, and ${order.host}:${order.port} may keep copies of ${this.doubtful.length} keys: ${errorText}`,
         );
     }
     return this.error;
@@ -96,7 +96,7 @@ export class KeyTransfer {
     // a slow target may still create the keys, and they can be removed only after that
     const waitLonger = (): void => {
       isLate = true;
-      link.timeoutMs = STRAY_PATIENCE_MS;
+      link.timeoutMs = STRAY_TIMEOUT_MS;
       failEarly((this.error ??= ioError(link.phase)));
     };
     while (this.nextKey < order.keys.length) {

@@ -5,7 +5,7 @@ import type { WorkerThread } from '../../server/worker/worker-thread.ts';
 import type { KeyMoveOrder } from './key-move.ts';
 import { TargetError, TargetLink } from './target-link.ts';
 
-const MOST_IDLE_LINKS = 64;
+const MAX_IDLE_LINKS = 64;
 const IDLE_MS = 10_000;
 
 /** A client without the password must not get a link that another one has authenticated. */
@@ -52,7 +52,7 @@ export class LinkCache {
     const { idle, worker } = this;
     const name = nameOf(order);
     this.busy.delete(link);
-    if (link.error !== null || idle.has(name) || idle.size === MOST_IDLE_LINKS) return link.close();
+    if (link.error !== null || idle.has(name) || idle.size === MAX_IDLE_LINKS) return link.close();
     const timer = worker.host.after(IDLE_MS, () => this.takeIdle(name)!.close());
     timer.unref();
     idle.set(name, { link, timer });

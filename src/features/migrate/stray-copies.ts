@@ -7,7 +7,7 @@ import type { LinkCache } from './link-cache.ts';
 import { TargetError, type TargetLink } from './target-link.ts';
 
 /** How long a silent target may keep the keys locked after the timeout: once for its replies, and once for the removal. */
-export const STRAY_PATIENCE_MS = 5000;
+export const STRAY_TIMEOUT_MS = 5000;
 
 /** `isMigrating`: the keys of this node are still the valid ones. Returns why copies may be left, or null. */
 export async function removeStrayCopies(
@@ -17,7 +17,7 @@ export async function removeStrayCopies(
   isMigrating: () => boolean,
 ): Promise<string | null> {
   try {
-    const link = await links.open({ ...order, timeoutMs: STRAY_PATIENCE_MS });
+    const link = await links.open({ ...order, timeoutMs: STRAY_TIMEOUT_MS });
     if (typeof link === 'string') return link.slice(1);
     return await removeEach(link, keys, isMigrating).finally(() => {
       // it may have a watch or an open transaction

@@ -54,7 +54,7 @@ const CONFIRMED = 9;
 const COPIES_ASKED = 11;
 /** Their number, then the last stored round of each. WAIT counts no further ones. */
 const FOLLOWERS = 12;
-const MOST_FOLLOWERS = 35;
+const MAX_FOLLOWERS = 35;
 const MODE_WORD = 48;
 const REPAIRING_WORD = 49;
 const TICKETS_AT = 448;
@@ -190,7 +190,7 @@ export class RegionWords {
     status[STATUS.freshAtMs] = from.freshAtMs;
     status[CONFIRMED + TICKET.log] = from.logReadsConfirmed;
     status[CONFIRMED + TICKET.index] = from.indexReadsConfirmed;
-    const followers = Math.min(from.followers.length, MOST_FOLLOWERS);
+    const followers = Math.min(from.followers.length, MAX_FOLLOWERS);
     for (let i = 0; i < followers; i++) status[FOLLOWERS + 1 + i] = from.followers[i].match;
     status[FOLLOWERS] = followers;
   }

@@ -31,7 +31,7 @@ export interface ApplyOrder extends RegionOrder {
 }
 
 export interface RegionOutcome {
-  problem?: string;
+  errorText?: string;
   needsRebuild?: boolean;
   /** The round at this position of an ApplyOrder cannot be applied. `offset` and `message` are those of BadRoundError. */
   failed?: { position: number; offset: number; message: string };

@@ -62,7 +62,7 @@ export interface RegionStore {
   /** Removes a file that was not adopted, if it exists. Does not throw. */
   discard(path: string): void;
   /**
-   * A split: creates the folder of another region atomically, with this snapshot, this log up to `index`, and no vote.
+   * A split: creates the directory of another region atomically, with this snapshot, this log up to `index`, and no vote.
    * Files that no longer change are linked, not copied.
    */
   fork(region: number, index: number): void;
@@ -184,6 +184,6 @@ export interface RegionHost {
   wantedRegions(): number;
   /** Whether the leader of region 0 should lead all regions. Otherwise the leaders spread. */
   gathersLeaders(): boolean;
-  /** Opens the folder of a region, or creates it durably. */
+  /** Opens the directory of a region, or creates it durably. */
   open(region: number, shards: ShardRange): RegionPorts;
 }

@@ -216,7 +216,7 @@ export class Region implements DriverContext {
   splitOff(forkIndex: number): void {
     const { host, nextChild: number } = this;
     const given = { first: firstShardOf(number, host.shardCount), end: this.shards.end };
-    // first: if the disk refuses the folder, this region keeps its shards
+    // first: if the disk refuses the directory, this region keeps its shards
     const child = new Region(host, this.family, number, given, forkIndex);
     this.shards = { first: this.shards.first, end: given.first };
     this.nextChild = nextChildOf(this.number, this.shards, host.shardCount);

@@ -24,7 +24,7 @@ export class Regions implements RegionFamily {
     this.host = host;
   }
 
-  /** `numbers`: the regions that have a folder; [0] on a new node. */
+  /** `numbers`: the regions that have a directory; [0] on a new node. */
   start(numbers: readonly number[]): void {
     for (const number of numbers.toSorted((a, b) => a - b))
       this.add(new Region(this.host, this, number, shardsOfRegion(number, numbers, this.host.shardCount), 0));

@@ -9,15 +9,15 @@ const FAILOVER_NAMES = ['no-failover', 'waiting-for-sync', 'failover-in-progress
 
 export function replication(source: InfoSource, fields: InfoFields): void {
   const { replication: stream, settings } = source;
-  const { head, first, secondOffset } = stream.figures();
+  const { head, first, secondOffset } = stream.stats();
   const replicas = stream.replicas.all();
   // the setting, because inside EXEC the role has not changed yet
   if (settings.text('replicaof') !== '') replicaFields(source, fields, head);
   else fields.add('role', 'master');
   fields.add('connected_slaves', replicas.length);
-  const mostLagSeconds = settings.number('min-replicas-max-lag');
-  if (settings.number('min-replicas-to-write') > 0 && mostLagSeconds > 0)
-    fields.add('min_slaves_good_slaves', stream.replicas.countGood(mostLagSeconds, source.monotonicMs()));
+  const maxLagSeconds = settings.number('min-replicas-max-lag');
+  if (settings.number('min-replicas-to-write') > 0 && maxLagSeconds > 0)
+    fields.add('min_slaves_good_slaves', stream.replicas.countGood(maxLagSeconds, source.monotonicMs()));
   for (const [i, { ip, port, state, acked, ackedMs }] of replicas.entries()) {
     const lag = Math.floor((source.monotonicMs() - ackedMs) / 1000);
     fields.add(`slave${i}`, `ip=${ip},port=${port},state=${state},offset=${Math.max(acked, 0)},lag=${lag}`);

@@ -5,13 +5,13 @@ import { longArgument } from '../../engine/api/integer-arguments.ts';
 import type { Session } from '../../engine/api/session.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
-import type { ReplicaOptions, SyncWish } from '../../storage/backlog/replica-options.ts';
-import { MOST_ADDRESS_BYTES } from '../../storage/backlog/replica-table.ts';
+import type { ReplicaOptions, SyncRequest } from '../../storage/backlog/replica-options.ts';
+import { MAX_ADDRESS_BYTES } from '../../storage/backlog/replica-table.ts';
 import { FAILOVER, LINK } from '../../storage/backlog/replication-memory.ts';
 import { replicaClient } from './replica-client.ts';
 
 const TOO_MANY = 'ERR there are too many replicas';
-const MOST_PORT = 65535;
+const MAX_PORT = 65535;
 const NO_LINK = "NOMASTERLINK Can't SYNC while not connected with my master";
 const STOPPED = "NOMASTERLINK Can't SYNC while I cannot apply the data of my master";
 const FAILING_OVER = "NOMASTERLINK Can't SYNC while failing over";
@@ -48,7 +48,7 @@ export function sync(session: Session, _args: Args, reply: ReplyWriter): void {
 }
 
 /** The answer is no reply: the feed sends it. */
-function synchronize(session: Session, wish: SyncWish | null, reply: ReplyWriter): void {
+function synchronize(session: Session, request: SyncRequest | null, reply: ReplyWriter): void {
   // a replica that is served already
   if (session.isReplica) return;
   if (session.peer === null) return reply.error(FROM_MASTER);
@@ -60,7 +60,7 @@ function synchronize(session: Session, wish: SyncWish | null, reply: ReplyWriter
   if (replication.follows && replication.link.state !== LINK.connected) return reply.error(NO_LINK);
   if (replication.isStopped) return reply.error(STOPPED);
   if (options.content !== 'all' && !options.isRdbOnly) return reply.error(FILTERED);
-  if (!features.replication!.feeds.begin(session, options, wish)) reply.error(TOO_MANY);
+  if (!features.replication!.feeds.begin(session, options, request)) reply.error(TOO_MANY);
 }
 
 export function replconf(session: Session, args: Args, reply: ReplyWriter): void {
@@ -80,11 +80,11 @@ function setOption(options: ReplicaOptions, name: string, value: string): string
   const word = value.toLowerCase();
   switch (name.toLowerCase()) {
     case 'listening-port':
-      if (!/^\d+$/.test(value) || Number(value) > MOST_PORT) return ERR.NOT_INTEGER;
+      if (!/^\d+$/.test(value) || Number(value) > MAX_PORT) return ERR.NOT_INTEGER;
       options.port = Number(value);
       return null;
     case 'ip-address':
-      if (value.length > MOST_ADDRESS_BYTES)
+      if (value.length > MAX_ADDRESS_BYTES)
         return `ERR REPLCONF ip-address provided by replica instance is too long: ${value.length} bytes`;
       // INFO shows it, and Sentinel parses INFO
       if (/[^!-~]|,/.test(value)) return 'ERR REPLCONF ip-address provided by replica instance is not an address';

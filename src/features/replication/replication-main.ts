@@ -76,7 +76,7 @@ function messageHandlers(
       await (message.order === null ? failover.abort() : failover.start(message.order));
       acceptor.answer(message, '+OK\r\n');
     },
-    'handed-over': ({ problem }) => failover.answered(problem),
+    'handed-over': ({ errorText }) => failover.answered(errorText),
     'begin-sync': (order) => new SyncRun(acceptor, order).run(),
     'replicas-changed': () => {
       fullSyncs.tick();

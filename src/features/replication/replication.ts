@@ -7,7 +7,7 @@ import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { FAILOVER, LINK } from '../../storage/backlog/replication-memory.ts';
 
-const MOST_PORT = 65535;
+const MAX_PORT = 65535;
 /** By LINK. */
 const LINK_STATES = ['connect', 'connecting', 'sync', 'connected', 'connect', 'handshake'];
 
@@ -19,7 +19,7 @@ export function replicaof(session: Session, args: Args, reply: ReplyWriter): voi
   const isMaster = args.equalsIgnoreCase(1, 'no') && args.equalsIgnoreCase(2, 'one');
   const port = isMaster ? 0 : longArgument(args, 2, reply, 'ERR Invalid master port');
   if (Number.isNaN(port)) return;
-  if (port < 0 || port > MOST_PORT) return reply.error('ERR Invalid master port');
+  if (port < 0 || port > MAX_PORT) return reply.error('ERR Invalid master port');
   if (!isMaster && !/^\S+$/.test(args.text(1))) return reply.error('ERR Invalid master host');
   const master = isMaster ? '' : `${args.text(1)} ${port}`;
   if (master !== '' && master === settings.text('replicaof'))
@@ -94,12 +94,12 @@ export function role({ server }: Session, _args: Args, reply: ReplyWriter): void
     reply.bulkText(host);
     reply.integer(Number(port));
     reply.bulkText(LINK_STATES[replication.link.state]);
-    return reply.integer(replication.link.state === LINK.connected ? replication.figures().head : -1);
+    return reply.integer(replication.link.state === LINK.connected ? replication.stats().head : -1);
   }
   const replicas = replication.replicas.all().filter(({ isOnline }) => isOnline);
   reply.array(3);
   reply.bulkText('master');
-  reply.integer(server.replication.figures().head);
+  reply.integer(server.replication.stats().head);
   reply.array(replicas.length);
   for (const { ip, port, acked } of replicas) reply.bulkTexts([ip, String(port), String(Math.max(acked, 0))]);
 }

@@ -23,7 +23,7 @@ export interface SyncOrder {
 }
 
 export interface SyncFailure {
-  problem: string;
+  errorText: string;
   /**
    * `cut`: the transfer was broken off. `large`: only a file can bring this snapshot. `unsupported`: the snapshot is sound, but has data that
    * this server does not know or has no room for.
@@ -68,8 +68,8 @@ export type SyncFromWorker =
   | { kind: 'full-sync'; replica: WaitingReplica }
   /** A replica is online, or has gone. */
   | { kind: 'replicas-changed' }
-  /** During a failover: the new master has accepted this server as its replica, or `problem` says why not. */
-  | { kind: 'handed-over'; problem: string };
+  /** During a failover: the new master has accepted this server as its replica, or `errorText` says why not. */
+  | { kind: 'handed-over'; errorText: string };
 
 export type ReplicationRequest =
   /** FAILOVER; null: FAILOVER ABORT. */
@@ -89,7 +89,7 @@ export type SyncStep =
   /** The worker closes the file. */
   | { kind: 'file'; fd: number; bytes: number }
   | { kind: 'pipe'; pipe: PipeMemory; reader: number }
-  | { kind: 'failed'; problem: string };
+  | { kind: 'failed'; errorText: string };
 
 export interface FailoverOrder {
   /** Replicas that may become the master: the ids of their connections, and their addresses as in the setting replicaof. */

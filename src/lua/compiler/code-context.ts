@@ -76,7 +76,7 @@ export interface FunctionCode {
   readonly owned: Set<Variable>;
   /** Temporaries in use, and the most at one time. */
   temporaries: number;
-  mostTemporaries: number;
+  maxTemporaries: number;
   /** Expressions around the one that is being written, and the most at one time. */
   nesting: number;
   maxNesting: number;
@@ -151,7 +151,7 @@ export class CodeContext {
     const { current } = this;
     const from = current.temporaries;
     current.temporaries += count;
-    current.mostTemporaries = Math.max(current.mostTemporaries, current.temporaries);
+    current.maxTemporaries = Math.max(current.maxTemporaries, current.temporaries);
     return Array.from({ length: count }, (_, i) => `t${from + i}`);
   }
 

@@ -6,7 +6,7 @@
 import { Script } from 'node:vm';
 import { keepCode, newFileName } from '../runtime/code-files.ts';
 import * as coroutines from '../runtime/coroutine.ts';
-import { allocate, counted, look, MOST_DEPTH, overflow, run } from '../runtime/limits.ts';
+import { allocate, counted, look, MAX_DEPTH, overflow, run } from '../runtime/limits.ts';
 import { all, type LuaFunction, NO_RESULTS } from '../runtime/lua-values.ts';
 import * as operators from '../runtime/operators.ts';
 import { LuaTable } from '../runtime/table.ts';
@@ -21,7 +21,7 @@ import { VariableTypes } from './variable-types.ts';
 /** What compiled code calls by name. */
 const SCOPE: Record<string, unknown> = {
   ...{ ...operators, ...codeFunctions, ...coroutines },
-  ...{ run, look, overflow, MOST_DEPTH, all, counted, Table: LuaTable, NONE: NO_RESULTS },
+  ...{ run, look, overflow, MAX_DEPTH, all, counted, Table: LuaTable, NONE: NO_RESULTS },
 };
 const SCOPE_NAMES = Object.keys(SCOPE);
 const SCOPE_VALUES = Object.values(SCOPE);

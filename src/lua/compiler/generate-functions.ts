@@ -20,7 +20,7 @@ export function functionCode(ctx: CodeContext, body: FunctionBody): string {
     ...{ body, isLoop: false, mayRecurse: false },
     owned: new Set(),
     temporaries: 0,
-    mostTemporaries: 0,
+    maxTemporaries: 0,
     nesting: 0,
     maxNesting: 0,
   };
@@ -32,7 +32,7 @@ export function functionCode(ctx: CodeContext, body: FunctionBody): string {
   ctx.current = outer;
   // a function with a large frame counts its depth even if it calls only the library, which can call it again
   if (own.maxNesting > MAX_UNCOUNTED_NESTING) own.mayRecurse = true;
-  const temporaries = ['t', ...Array.from({ length: own.mostTemporaries }, (_, i) => `t${i}`)].join();
+  const temporaries = ['t', ...Array.from({ length: own.maxTemporaries }, (_, i) => `t${i}`)].join();
   const start = `${own.mayRecurse ? enter(own) : ''}let ${temporaries};${argTable}`;
   const turns = `${own.isLoop ? `${BEGIN}:for(;;){` : ''}${countSteps(code)}`;
   const inner = turns + withReturns(code, own.mayRecurse) + (own.isLoop ? '}' : '');
@@ -68,10 +68,10 @@ export function returnCode(value: string): string {
   return `${RETURN}(${value})${END}`;
 }
 
-function enter({ owned, mostTemporaries, maxNesting }: FunctionCode): string {
+function enter({ owned, maxTemporaries, maxNesting }: FunctionCode): string {
   const operands = Math.max(maxNesting - MAX_UNCOUNTED_NESTING, 0) * NAMES_PER_LEVEL;
-  const depth = 1 + Math.floor((owned.size + mostTemporaries + operands) / NAMES_PER_DEPTH);
-  return `const depth=run.depth;if((run.depth=depth+${depth})>MOST_DEPTH)overflow();`;
+  const depth = 1 + Math.floor((owned.size + maxTemporaries + operands) / NAMES_PER_DEPTH);
+  return `const depth=run.depth;if((run.depth=depth+${depth})>MAX_DEPTH)overflow();`;
 }
 
 function withReturns(code: string, mayRecurse: boolean): string {

@@ -10,7 +10,7 @@ import type { Names } from './names.ts';
 import { textOfToken } from './tokens.ts';
 
 /** Of nested blocks and expressions together. */
-export const MOST_LEVELS = 200;
+export const MAX_LEVELS = 200;
 const REGISTERS = 250;
 
 export abstract class Grammar {
@@ -48,7 +48,7 @@ export abstract class Grammar {
   }
 
   protected enterLevel(): void {
-    if (++this.level > MOST_LEVELS) this.lexer.fail('chunk has too many syntax levels');
+    if (++this.level > MAX_LEVELS) this.lexer.fail('chunk has too many syntax levels');
   }
 
   /** Between statements only local variables need registers. */

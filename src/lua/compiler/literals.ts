@@ -28,7 +28,7 @@ const ESCAPES: ReadonlyMap<number, string> = new Map(
   [...'abfnrtv'].map((letter, index) => [letter.charCodeAt(0), '\x07\b\f\n\r\t\v'[index]!]),
 );
 /** Integers with fewer digits are exact. */
-const MOST_DIGITS = 15;
+const MAX_DIGITS = 15;
 /** Each escape adds two parts to the string that is being joined. */
 const ESCAPE_BYTES = 64;
 const ESCAPE_STEPS = 5;
@@ -84,7 +84,7 @@ export class LiteralReader {
     let value = 0;
     let byte = bytes[this.position]!;
     for (; byte >= ZERO && byte <= NINE; byte = bytes[++this.position]!) value = value * 10 + byte - ZERO;
-    const isShortInteger = bytes[start] !== DOT && this.position - start <= MOST_DIGITS;
+    const isShortInteger = bytes[start] !== DOT && this.position - start <= MAX_DIGITS;
     if (isShortInteger && (KINDS[byte]! & WORD) === 0 && byte !== DOT && byte !== 0) return value;
     while ((KINDS[byte]! & DIGIT) !== 0 || byte === DOT) byte = bytes[++this.position]!;
     if (this.skip(SMALL_E, LARGE_E)) this.skip(PLUS, MINUS);

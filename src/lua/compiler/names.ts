@@ -6,10 +6,10 @@
 import type { Variable } from './ast.ts';
 import type { Lexer } from './lexer.ts';
 
-const MOST_LOCALS = 200;
-const MOST_UPVALUES = 60;
+const MAX_LOCALS = 200;
+const MAX_UPVALUES = 60;
 /** Of a function, also those that are not visible at the same time. */
-const MOST_LOCALS_IN_ALL = 32_767;
+const MAX_LOCALS_IN_ALL = 32_767;
 
 interface Binding {
   variable: Variable;
@@ -88,8 +88,8 @@ export class Names {
   /** Counts new locals: `more` of them are not visible yet. */
   checkLocals(more: number): void {
     const { current } = this;
-    if (this.localCount() + more > MOST_LOCALS) this.tooMany(current, MOST_LOCALS, 'local variables');
-    if (++current.localsInAll > MOST_LOCALS_IN_ALL) this.lexer.failWithoutPlace('too many local variables');
+    if (this.localCount() + more > MAX_LOCALS) this.tooMany(current, MAX_LOCALS, 'local variables');
+    if (++current.localsInAll > MAX_LOCALS_IN_ALL) this.lexer.failWithoutPlace('too many local variables');
   }
 
   tooMany(owner: FunctionNames, limit: number, what: string): never {
@@ -129,7 +129,7 @@ export class Names {
     if (user.upvalues.includes(variable)) return;
     variable.isCaptured = true;
     if (user.outer !== owner) this.capture(variable, owner, user.outer!);
-    if (user.upvalues.length === MOST_UPVALUES) this.tooMany(user, MOST_UPVALUES, 'upvalues');
+    if (user.upvalues.length === MAX_UPVALUES) this.tooMany(user, MAX_UPVALUES, 'upvalues');
     user.upvalues.push(variable);
   }
 }

@@ -1,6 +1,6 @@
 /** Parses Lua 5.1: statements and functions. The limits and error messages are Lua's. */
 import type { Chunk, Expression, FunctionBody, Statement, Target, Variable } from './ast.ts';
-import { MOST_LEVELS } from './grammar.ts';
+import { MAX_LEVELS } from './grammar.ts';
 import { Lexer } from './lexer.ts';
 import { LoopParser } from './loops.ts';
 import { Names } from './names.ts';
@@ -140,8 +140,8 @@ class Parser extends LoopParser {
       if (type !== 'local' && type !== 'global' && type !== 'index') lexer.unexpected('syntax error');
       if (!this.skip(t.COMMA)) break;
       found.push(this.assignable());
-      const most = MOST_LEVELS - this.level;
-      if (found.length - 1 > most) this.names.tooMany(this.names.current, most, 'variables in assignment');
+      const max = MAX_LEVELS - this.level;
+      if (found.length - 1 > max) this.names.tooMany(this.names.current, max, 'variables in assignment');
     }
     this.expect(t.ASSIGN);
     const values = this.values(found.length);

@@ -18,7 +18,7 @@ export type CallTypes = (callee: Expression) => StaticType;
 
 const ARITHMETIC = new Set(['+', '-', '*', '/', '%', '^']);
 /** Then no variable gets a type. Real programs need fewer than ten. */
-const MOST_ROUNDS = 50;
+const MAX_ROUNDS = 50;
 
 export class VariableTypes {
   private readonly types = new Map<Variable, Assumed>();
@@ -43,7 +43,7 @@ export class VariableTypes {
   infer(): void {
     for (const variable of this.values.keys()) this.types.set(variable, 'any');
     for (let round = 0; this.refute(); round++) {
-      if (round < MOST_ROUNDS) continue;
+      if (round < MAX_ROUNDS) continue;
       this.types.clear();
       this.found.clear();
       return;

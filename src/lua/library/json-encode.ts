@@ -12,7 +12,7 @@ import { NestedError, withPlace } from './nested-error.ts';
 
 const DEFAULT_PRECISION = 14;
 /** %.14g writes larger numbers with an exponent. */
-const MOST_PLAIN = 1e14;
+const MAX_PLAIN = 1e14;
 const COMMA = 0x2c;
 const COLON = 0x3a;
 
@@ -43,7 +43,7 @@ function cannot(value: LuaValue, reason: string): never {
 }
 
 function writeNumber(n: number, settings: JsonSettings): void {
-  if (n > -MOST_PLAIN && n < MOST_PLAIN && Math.floor(n) === n && settings.precision === DEFAULT_PRECISION) {
+  if (n > -MAX_PLAIN && n < MAX_PLAIN && Math.floor(n) === n && settings.precision === DEFAULT_PRECISION) {
     return n === 0 && 1 / n < 0 ? writeText('-0') : writeInteger(n);
   }
   if (!Number.isFinite(n) && settings.encodeInvalid !== true) {
@@ -67,29 +67,29 @@ function writeTable(table: LuaTable, settings: JsonSettings, depth: number, slot
 /** The largest key if all keys are positive integers. 0 or less: the table becomes an object. */
 function arrayLength(table: LuaTable, settings: JsonSettings): number {
   const { array, hash } = table;
-  let most = 0;
+  let max = 0;
   let found = 0;
   spend(array.length);
   for (let i = 0; i < array.length; i++) {
     if (array[i] === undefined) continue;
-    most = i + 1;
+    max = i + 1;
     found++;
   }
   if (hash !== null) {
     for (const [key, value] of hash) {
       if (value === undefined) continue;
       if (typeof key !== 'number' || key < 1 || !Number.isInteger(key)) return -1;
-      if (key > most) most = toInt(key);
+      if (key > max) max = toInt(key);
       found++;
     }
     spend(hash.size);
   }
   const { sparseRatio } = settings;
-  if (sparseRatio > 0 && most > Math.imul(found, sparseRatio) && most > settings.safeLength) {
+  if (sparseRatio > 0 && max > Math.imul(found, sparseRatio) && max > settings.safeLength) {
     if (!settings.sparseAsObject) cannot(table, 'excessively sparse array');
     return -1;
   }
-  return most;
+  return max;
 }
 
 function writeArray(table: LuaTable, length: number, settings: JsonSettings, depth: number, slots: number): void {

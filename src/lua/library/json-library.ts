@@ -13,8 +13,8 @@ import { JsonSettings } from './json-settings.ts';
 
 export { JSON_NULL };
 
-const MOST_INT = 2 ** 31 - 1;
-const MOST_PRECISION = 14;
+const MAX_INT = 2 ** 31 - 1;
+const MAX_PRECISION = 14;
 
 const settings = new JsonSettings();
 export const jsonLibrary = jsonLibraryWith(settings);
@@ -40,13 +40,13 @@ function jsonLibraryWith(settings: JsonSettings): LuaTable {
       change(settings, args, 3, name);
       const [isConverted, ratio, safe] = args;
       if (isConverted !== undefined) settings.sparseAsObject = readSwitch(isConverted, name);
-      if (ratio !== undefined) settings.sparseRatio = readInteger(ratio, 2, name, 0, MOST_INT);
-      if (safe !== undefined) settings.safeLength = readInteger(safe, 3, name, 0, MOST_INT);
+      if (ratio !== undefined) settings.sparseRatio = readInteger(ratio, 2, name, 0, MAX_INT);
+      if (safe !== undefined) settings.safeLength = readInteger(safe, 3, name, 0, MAX_INT);
       return [settings.sparseAsObject, settings.sparseRatio, settings.safeLength];
     },
-    encode_max_depth: integerSetting(settings, 'encodeDepth', 'encode_max_depth', MOST_INT),
-    decode_max_depth: integerSetting(settings, 'decodeDepth', 'decode_max_depth', MOST_INT),
-    encode_number_precision: integerSetting(settings, 'precision', 'encode_number_precision', MOST_PRECISION),
+    encode_max_depth: integerSetting(settings, 'encodeDepth', 'encode_max_depth', MAX_INT),
+    decode_max_depth: integerSetting(settings, 'decodeDepth', 'decode_max_depth', MAX_INT),
+    encode_number_precision: integerSetting(settings, 'precision', 'encode_number_precision', MAX_PRECISION),
     encode_keep_buffer: switchSetting(settings, 'keepsBuffer', 'encode_keep_buffer'),
     encode_invalid_numbers(...args: LuaValue[]) {
       const name = 'encode_invalid_numbers';
@@ -68,11 +68,11 @@ function integerSetting(
   settings: JsonSettings,
   field: 'encodeDepth' | 'decodeDepth' | 'precision',
   name: string,
-  most: number,
+  max: number,
 ): LuaFunction {
   return (...args: LuaValue[]) => {
     change(settings, args, 1, name);
-    if (args[0] !== undefined) settings[field] = readInteger(args[0], 1, name, 1, most);
+    if (args[0] !== undefined) settings[field] = readInteger(args[0], 1, name, 1, max);
     return settings[field];
   };
 }
@@ -86,15 +86,15 @@ function switchSetting(settings: JsonSettings, field: 'keepsBuffer' | 'decodeInv
 }
 
 /** Begins a function that changes settings. */
-function change(settings: JsonSettings, args: readonly LuaValue[], most: number, name: string): void {
+function change(settings: JsonSettings, args: readonly LuaValue[], max: number, name: string): void {
   settings.isChanged = true;
-  if (args.length > most) badArgument(most + 1, name, 'found too many arguments');
+  if (args.length > max) badArgument(max + 1, name, 'found too many arguments');
 }
 
 /** Errors about the range name the first argument, as the original's do. */
-function readInteger(value: LuaValue, number: number, name: string, least: number, most: number): number {
+function readInteger(value: LuaValue, number: number, name: string, min: number, max: number): number {
   const n = checkInteger(value, number, name, number) | 0;
-  if (n < least || n > most) badArgument(1, name, `expected integer between ${least} and ${most}`);
+  if (n < min || n > max) badArgument(1, name, `expected integer between ${min} and ${max}`);
   return n;
 }
 

@@ -1,6 +1,6 @@
 /** What scripts can set in cjson. */
 
-const MOST_INT = 2 ** 31 - 1;
+const MAX_INT = 2 ** 31 - 1;
 
 export class JsonSettings {
   /** A script has called one of the functions that change them. */
@@ -27,5 +27,5 @@ export const STACK_SLOTS = 8000;
 
 /** C's conversion of a whole number to int on x86-64. */
 export function toInt(n: number): number {
-  return n > MOST_INT ? -MOST_INT - 1 : n;
+  return n > MAX_INT ? -MAX_INT - 1 : n;
 }

@@ -7,7 +7,7 @@ const QUOTE = 0x22;
 /** Longer strings are put together from parts of this length. */
 const PART_BYTES = 16 * 1024;
 /** The most bytes that one escape makes. */
-const MOST_ADDED = 4;
+const MAX_ADDED = 4;
 
 /** What follows a backslash, and the byte that it means. */
 const ESCAPES = new Uint8Array(256);
@@ -15,7 +15,7 @@ for (const [letter, meaning] of ['""', '\\\\', '//', 'b\b', 't\t', 'n\n', 'f\f',
   ESCAPES[letter!.charCodeAt(0)] = meaning!.charCodeAt(0);
 }
 
-const part = Buffer.alloc(PART_BYTES + MOST_ADDED);
+const part = Buffer.alloc(PART_BYTES + MAX_ADDED);
 
 /** A string that was read. `end`: where its closing quote is, or where the error is. */
 export interface ReadString {

@@ -2,7 +2,7 @@
 import { BUFFER_BYTES, reserve, writeByte, written } from './byte-writer.ts';
 
 /** A byte becomes at most \u00XX. */
-const MOST_ESCAPED = 6;
+const MAX_ESCAPED = 6;
 /** Strings are escaped in parts of this many bytes. */
 const PART_BYTES = BUFFER_BYTES / 8;
 /** The longest text of writeInteger. */
@@ -60,7 +60,7 @@ function writeDigits(size: number, digits: number): void {
 export function writeString(text: string): void {
   const { length } = text;
   if (length > PART_BYTES) return writeLongString(text);
-  const start = reserve(length * MOST_ESCAPED + 2);
+  const start = reserve(length * MAX_ESCAPED + 2);
   const { bytes } = written;
   bytes[start] = QUOTE;
   const end = escapeInto(text, 0, length, start + 1);
@@ -73,7 +73,7 @@ function writeLongString(text: string): void {
   writeByte(QUOTE);
   for (let from = 0; from < length; from += PART_BYTES) {
     const end = Math.min(length, from + PART_BYTES);
-    written.used = escapeInto(text, from, end, reserve(PART_BYTES * MOST_ESCAPED));
+    written.used = escapeInto(text, from, end, reserve(PART_BYTES * MAX_ESCAPED));
   }
   writeByte(QUOTE);
 }

@@ -22,8 +22,8 @@ export function chunkName(given: string): string {
   const name = given.split('\0', 1)[0];
   if (name.startsWith('=')) return name.slice(1, NAME_BYTES);
   if (name.startsWith('@')) {
-    const most = NAME_BYTES - DOTS_BYTES;
-    return name.length - 1 > most ? `...${name.slice(-most)}` : name.slice(1);
+    const max = NAME_BYTES - DOTS_BYTES;
+    return name.length - 1 > max ? `...${name.slice(-max)}` : name.slice(1);
   }
   const line = /^[^\r\n\0]*/.exec(name)![0];
   const shown = line.slice(0, NAME_BYTES - FRAME_BYTES);

@@ -103,11 +103,11 @@ function ldexp(x: LuaValue, exponent: LuaValue): number {
   const added = checkInt(exponent, 2, 'ldexp', arguments.length);
   split(checkNumber(x, 1, 'ldexp', arguments.length));
   const { fraction } = parts;
-  const most = parts.exponent + added;
+  const greatest = parts.exponent + added;
   if (fraction === 0 || Math.abs(fraction) >= 1 || Number.isNaN(fraction)) return fraction;
-  if (most > -1000) return fraction * 2 * 2 ** (most - 1);
+  if (greatest > -1000) return fraction * 2 * 2 ** (greatest - 1);
   // both factors are exact, also where the result has fewer bits
-  return fraction * 2 ** -60 * 2 ** (Math.max(most, -1100) + 60);
+  return fraction * 2 ** -60 * 2 ** (Math.max(greatest, -1100) + 60);
 }
 
 const { acos, asin, atan, atan2, cos, cosh, exp, log, log10, sin, sinh, sqrt, tan, tanh } = Math;

@@ -6,7 +6,7 @@ import { badArgument, checkInt } from '../runtime/arguments.ts';
 import { LuaError } from '../runtime/lua-errors.ts';
 import { type LuaResults, type LuaValue, NO_RESULTS } from '../runtime/lua-values.ts';
 
-const MOST_INT = 2 ** 31 - 1;
+const MAX_INT = 2 ** 31 - 1;
 /** state = state · MULTIPLIER + INCREMENT, computed in halves of 24 bits. */
 const HALF = 2 ** 24;
 const MULTIPLIER_HIGH = 0x5de;
@@ -27,7 +27,7 @@ function fraction(): number {
   const high = Math.floor(low / HALF) + state.high * MULTIPLIER_LOW + state.low * MULTIPLIER_HIGH;
   state.low = low % HALF;
   state.high = high % HALF;
-  return ((state.high * 0x80 + (state.low >>> 17)) % MOST_INT) / MOST_INT;
+  return ((state.high * 0x80 + (state.low >>> 17)) % MAX_INT) / MAX_INT;
 }
 
 export function random(low: LuaValue, high: LuaValue): number {
@@ -37,16 +37,16 @@ export function random(low: LuaValue, high: LuaValue): number {
     case 0:
       return r;
     case 1: {
-      const most = checkInt(low, 1, 'random', 1);
-      if (most < 1) badArgument(1, 'random', 'interval is empty');
-      return Math.floor(r * most) + 1;
+      const max = checkInt(low, 1, 'random', 1);
+      if (max < 1) badArgument(1, 'random', 'interval is empty');
+      return Math.floor(r * max) + 1;
     }
     case 2: {
-      const least = checkInt(low, 1, 'random', 2);
-      const most = checkInt(high, 2, 'random', 2);
-      if (least > most) badArgument(2, 'random', 'interval is empty');
+      const min = checkInt(low, 1, 'random', 2);
+      const max = checkInt(high, 2, 'random', 2);
+      if (min > max) badArgument(2, 'random', 'interval is empty');
       // an int of C, which overflows
-      return Math.floor(r * ((most - least + 1) | 0)) + least;
+      return Math.floor(r * ((max - min + 1) | 0)) + min;
     }
     default:
       throw new LuaError('wrong number of arguments', 1);

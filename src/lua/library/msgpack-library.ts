@@ -7,7 +7,7 @@ import { finishText, forgetText, startText } from './byte-writer.ts';
 import { packValue } from './msgpack-pack.ts';
 import { unpackedUntil, unpackValues } from './msgpack-unpack.ts';
 
-const MOST_RESULTS = 7998;
+const MAX_RESULTS = 7998;
 
 export const msgpackLibrary = LuaTable.of({
   pack(...values: LuaValue[]) {
@@ -32,9 +32,9 @@ export const msgpackLibrary = LuaTable.of({
   },
   unpack_limit(source: LuaValue, limit: LuaValue, offset: LuaValue) {
     const given = arguments.length;
-    const most = checkInteger(limit, 2, 'unpack_limit', given);
+    const max = checkInteger(limit, 2, 'unpack_limit', given);
     const start = offset === undefined ? 0 : checkInteger(offset, 3, 'unpack_limit', given);
-    return unpackSome(checkText(source, 1, 'unpack_limit', given), most, start);
+    return unpackSome(checkText(source, 1, 'unpack_limit', given), max, start);
   },
   _NAME: 'cmsgpack',
   _VERSION: 'lua-cmsgpack 0.4.0',
@@ -56,7 +56,7 @@ function unpackSome(text: string, limit: number, offset: number): LuaResults {
   if (offset > length) throw new LuaError(`Start offset ${offset | 0} greater than input length ${length}.`, 1);
   if (limit === 0 && offset === 0) return unpackAll(text);
   const values = unpackValues(text, offset, limit);
-  if (values.length > MOST_RESULTS) throw new LuaError('stack overflow (in function mp_unpack_full)', 1);
+  if (values.length > MAX_RESULTS) throw new LuaError('stack overflow (in function mp_unpack_full)', 1);
   const end = unpackedUntil();
   return [end === length ? -1 : end, ...values];
 }

@@ -7,15 +7,15 @@ import { LuaTable } from '../runtime/table.ts';
 import { reserve, writeByte, writeText, written } from './byte-writer.ts';
 
 /** Tables below this many others become nil. */
-const MOST_DEPTH = 16;
-const MOST_INT = 2 ** 31 - 1;
+const MAX_DEPTH = 16;
+const MAX_INT = 2 ** 31 - 1;
 
 /** `depth`: the number of tables around it. */
 export function packValue(value: LuaValue, depth: number): void {
   if (typeof value === 'string') packString(value);
   else if (typeof value === 'number') packNumber(value);
   else if (typeof value === 'boolean') writeByte(value ? 0xc3 : 0xc2);
-  else if (value instanceof LuaTable && depth < MOST_DEPTH) packTable(value, depth + 1);
+  else if (value instanceof LuaTable && depth < MAX_DEPTH) packTable(value, depth + 1);
   else writeByte(0xc0);
 }
 
@@ -80,11 +80,11 @@ function packTable(table: LuaTable, depth: number): void {
   const { array, hash } = table;
   spend(array.length);
   let count = 0;
-  let most = 0;
+  let max = 0;
   for (let i = 0; i < array.length; i++) {
     if (array[i] === undefined) continue;
     count++;
-    most = i + 1;
+    max = i + 1;
   }
   if (count === array.length && (hash === null || hash.size === 0)) {
     packCount(count, 0x90, 0xdc);
@@ -97,11 +97,11 @@ function packTable(table: LuaTable, depth: number): void {
     for (const [key, value] of hash) {
       if (value === undefined) continue;
       count++;
-      if (typeof key === 'number' && key > 0 && key <= MOST_INT && Number.isInteger(key)) most = Math.max(most, key);
+      if (typeof key === 'number' && key > 0 && key <= MAX_INT && Number.isInteger(key)) max = Math.max(max, key);
       else isArray = false;
     }
   }
-  if (isArray && most === count) {
+  if (isArray && max === count) {
     packCount(count, 0x90, 0xdc);
     for (let key = 1; key <= count; key++) packValue(table.get(key), depth);
   } else packMap(table, count, depth);

@@ -16,7 +16,7 @@ export interface Conversion {
   precision: number;
 }
 
-const LEAST_INTEGER = -(2 ** 63);
+const MIN_INTEGER = -(2 ** 63);
 const DEFAULT_PRECISION = 6;
 
 export function padded(conversion: Conversion, text: string): string {
@@ -38,7 +38,7 @@ function signOf(conversion: Conversion, isNegative: boolean): string {
 
 /** %d %i: what does not fit into 64 bits becomes -2^63. */
 export function formatSigned(conversion: Conversion, n: number): string {
-  const whole = n >= LEAST_INTEGER && n < -LEAST_INTEGER ? Math.trunc(n) : LEAST_INTEGER;
+  const whole = n >= MIN_INTEGER && n < -MIN_INTEGER ? Math.trunc(n) : MIN_INTEGER;
   return formatInteger(conversion, signOf(conversion, whole < 0), wholeDigits(Math.abs(whole)));
 }
 
@@ -76,7 +76,7 @@ export function formatUnsigned(conversion: Conversion, n: number): string {
 /** C's cast from double to 64 bits without sign, as x86-64 does it. */
 function unsignedOf(n: number): bigint {
   if (n >= 2 ** 64) return 0n;
-  if (n > LEAST_INTEGER) return BigInt.asUintN(64, BigInt(Math.trunc(n)));
+  if (n > MIN_INTEGER) return BigInt.asUintN(64, BigInt(Math.trunc(n)));
   return 2n ** 63n;
 }
 

@@ -1,7 +1,7 @@
 /** Remembers what was parsed from short texts: scripts use the same patterns and formats again and again. */
 import { detachedText } from '../runtime/limits.ts';
 
-const MOST_TEXTS = 500;
+const MAX_TEXTS = 500;
 /** Longer ones are parsed each time. */
 const LONGEST_TEXT = 1000;
 /** The texts together may be this long. Each character can become an object of 200 bytes. */
@@ -22,7 +22,7 @@ export class ParsedTexts<Parsed> {
     if (text.length > LONGEST_TEXT) return this.parse(text);
     const own = detachedText(text);
     const parsed = this.parse(own);
-    if (this.known.size >= MOST_TEXTS || this.totalLength > MAX_TOTAL_LENGTH) {
+    if (this.known.size >= MAX_TEXTS || this.totalLength > MAX_TOTAL_LENGTH) {
       this.known.clear();
       this.totalLength = 0;
     }

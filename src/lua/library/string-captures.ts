@@ -7,9 +7,9 @@ export const TEXT = 0;
 export const POSITION = 1;
 export const UNFINISHED = 2;
 
-export const MOST_CAPTURES = 32;
-export const captureStarts = new Int32Array(MOST_CAPTURES);
-export const captureEnds = new Int32Array(MOST_CAPTURES);
+export const MAX_CAPTURES = 32;
+export const captureStarts = new Int32Array(MAX_CAPTURES);
+export const captureEnds = new Int32Array(MAX_CAPTURES);
 
 /** A capture of the latest match, which goes from `start` to `end`. Without captures the whole match counts as the first one. */
 export function captureOf(

@@ -19,7 +19,7 @@ interface FormatItem {
 }
 
 const CONVERSION = /([-+ #0]*)(\d{0,2})(?:\.(\d{0,2}))?(\d?)/y;
-const MOST_FLAGS = 5;
+const MAX_FLAGS = 5;
 const ITEM_BYTES = 150;
 const ITEM_STEPS = 50;
 /** Longer strings are not cut at a zero byte, if there is no precision. */
@@ -69,7 +69,7 @@ function parseItem(format: string, start: number, text: string): FormatItem {
     precision: precision === undefined ? -1 : Number(precision),
   };
   let mistake = '';
-  if (flags!.length > MOST_FLAGS) mistake = 'invalid format (repeated flags)';
+  if (flags!.length > MAX_FLAGS) mistake = 'invalid format (repeated flags)';
   else if (more !== '') mistake = 'invalid format (width or precision too long)';
   else if (letter === '' || !'cdiouxXeEfgGqs'.includes(letter)) {
     mistake = `invalid option '%${letter === '\0' ? '' : letter}' to 'format'`;

@@ -12,7 +12,7 @@ import { gsub } from './string-replace.ts';
 import { convertPieces } from './text-pieces.ts';
 
 /** What a C function of Lua may have on its stack. */
-const MOST_STACK = 8000;
+const MAX_STACK = 8000;
 /** Native code visits this many bytes in one step. */
 const BYTES_PER_STEP = 32;
 const REVERSED_BYTES = 64 * 1024;
@@ -47,7 +47,7 @@ function byte(text: LuaValue, from: LuaValue, to: LuaValue): LuaResults {
   const start = Math.max(first, 1);
   if (start === end) return subject.charCodeAt(start - 1);
   if (start > end) return NO_RESULTS;
-  if (given + end - start >= MOST_STACK) throw new LuaError('stack overflow (string slice too long)', 1);
+  if (given + end - start >= MAX_STACK) throw new LuaError('stack overflow (string slice too long)', 1);
   const bytes: number[] = [];
   for (let i = start; i <= end; i++) bytes.push(subject.charCodeAt(i - 1));
   return bytes;

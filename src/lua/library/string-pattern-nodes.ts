@@ -8,7 +8,7 @@ export const END = 0;
 export const ONE = 1;
 /** One byte, `byte`. */
 export const BYTE = 2;
-/** As many bytes of `set` as possible, at least `least`. */
+/** As many bytes of `set` as possible, at least `min`. */
 export const MANY = 3;
 /** As few bytes of `set` as possible. */
 export const FEW = 4;
@@ -36,7 +36,7 @@ export class PatternNode {
   readonly set: ByteSet;
   byte = 0;
   lastByte = 0;
-  least = 0;
+  min = 0;
   capture = 0;
   /** What MISTAKE reports, or the character of BYTE. */
   text = '';

@@ -8,7 +8,7 @@
 import { allocate, spend } from '../runtime/limits.ts';
 import { ANY, type ByteSet, bracketSet, escaped, single } from './character-classes.ts';
 import { ParsedTexts } from './parsed-texts.ts';
-import { MOST_CAPTURES, POSITION, TEXT, UNFINISHED } from './string-captures.ts';
+import { MAX_CAPTURES, POSITION, TEXT, UNFINISHED } from './string-captures.ts';
 import {
   BALANCED,
   BYTE,
@@ -86,7 +86,7 @@ class PatternParser {
   private open(): PatternNode {
     const isPosition = this.text[this.at + 1] === ')';
     this.at += isPosition ? 2 : 1;
-    if (this.captures.length >= MOST_CAPTURES) return mistake('too many captures');
+    if (this.captures.length >= MAX_CAPTURES) return mistake('too many captures');
     const node = new PatternNode(OPEN);
     node.capture = this.captures.push(isPosition ? POSITION : UNFINISHED) - 1;
     return node;
@@ -136,7 +136,7 @@ class PatternParser {
     if (count !== '' && '*+-?'.includes(count)) {
       this.at++;
       const node = new PatternNode(count === '?' ? MAYBE : count === '-' ? FEW : MANY, set);
-      node.least = count === '+' ? 1 : 0;
+      node.min = count === '+' ? 1 : 0;
       return node;
     }
     const byte = this.text.charCodeAt(this.at - 1);
@@ -187,8 +187,8 @@ function skipBorders(node: PatternNode): PatternNode {
 }
 
 /** True if the item matches one byte or more. */
-function needsByte({ kind, least }: PatternNode): boolean {
-  return kind === ONE || kind === BYTE || (kind === MANY && least > 0);
+function needsByte({ kind, min }: PatternNode): boolean {
+  return kind === ONE || kind === BYTE || (kind === MANY && min > 0);
 }
 
 function firstSetOf(first: PatternNode): ByteSet | null {

@@ -92,7 +92,7 @@ function matchAt(first: PatternNode, subject: string, start: number): number {
         item = item.next;
         continue;
       case MANY: {
-        const lowest = at + item.least;
+        const lowest = at + item.min;
         at = skip(item.set, 1, subject, at);
         if (at < lowest) break;
         if (at > lowest && !item.isFinal) {

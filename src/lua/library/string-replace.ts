@@ -18,16 +18,11 @@ const PART_STEPS = 10;
 const PART_BYTES = 50;
 const WHOLE_MATCH = -1;
 
-export function gsub(
-  text: LuaValue,
-  patternText: LuaValue,
-  replacement: LuaValue,
-  most: LuaValue,
-): readonly LuaValue[] {
+export function gsub(text: LuaValue, patternText: LuaValue, replacement: LuaValue, max: LuaValue): readonly LuaValue[] {
   const given = arguments.length;
   const subject = checkText(text, 1, 'gsub', given);
   const patternSource = checkText(patternText, 2, 'gsub', given);
-  const limit = most === undefined ? subject.length + 1 : checkInteger(most, 4, 'gsub', given) | 0;
+  const limit = max === undefined ? subject.length + 1 : checkInteger(max, 4, 'gsub', given) | 0;
   if (typeof replacement === 'number') replacement = textOfNumber(replacement);
   const isText = typeof replacement === 'string';
   if (!isText && typeof replacement !== 'function' && !(replacement instanceof LuaTable)) {

@@ -3,8 +3,8 @@ import { badArgument } from '../runtime/arguments.ts';
 import { spend } from '../runtime/limits.ts';
 import { LuaError } from '../runtime/lua-errors.ts';
 
-const MOST_INT = 2 ** 31 - 1;
-const MOST_INTEGER_BYTES = 32;
+const MAX_INT = 2 ** 31 - 1;
+const MAX_INTEGER_BYTES = 32;
 const DEFAULT_ALIGNMENT = 8;
 /** Bytes of the options that have a size of their own. */
 const SIZES: Record<string, number> = { b: 1, B: 1, h: 2, H: 2, l: 8, L: 8, T: 8, f: 4, d: 8, x: 1 };
@@ -45,8 +45,8 @@ export class StructFormat {
     if (option === 'c') return this.readNumber(1);
     if (option !== 'i' && option !== 'I') return SIZES[option] ?? 0;
     const size = this.readNumber(4);
-    if (size > MOST_INTEGER_BYTES) {
-      throw new LuaError(`integral size ${size} is larger than limit of ${MOST_INTEGER_BYTES}`, 1);
+    if (size > MAX_INTEGER_BYTES) {
+      throw new LuaError(`integral size ${size} is larger than limit of ${MAX_INTEGER_BYTES}`, 1);
     }
     return size;
   }
@@ -58,7 +58,7 @@ export class StructFormat {
       const digit = this.text.charCodeAt(this.at) - 0x30;
       if (digit < 0 || digit > 9) break;
       n = n * 10 + digit;
-      if (n > MOST_INT) throw new LuaError('integral size overflow', 1);
+      if (n > MAX_INT) throw new LuaError('integral size overflow', 1);
     }
     return this.at === start ? otherwise : n;
   }

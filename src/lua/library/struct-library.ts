@@ -18,8 +18,8 @@ import { LuaTable } from '../runtime/table.ts';
 import { finishText, forgetText, reserve, startText, writeByte, writeText, written } from './byte-writer.ts';
 import { StructFormat } from './struct-format.ts';
 
-const MOST_RESULTS = 8000;
-const MOST_SIGNED = 2 ** 63;
+const MAX_RESULTS = 8000;
+const MAX_SIGNED = 2 ** 63;
 const TOO_SHORT = 'data string too short';
 
 export const structLibrary = LuaTable.of({
@@ -41,7 +41,7 @@ export const structLibrary = LuaTable.of({
     const data = checkText(source, 2, 'unpack', given);
     const start = offset === undefined ? 1 : checkInteger(offset, 3, 'unpack', given);
     if (start === 0) badArgument(3, 'unpack', 'offset must be 1 or greater');
-    return unpackAll(format, data, start - 1, MOST_RESULTS - given);
+    return unpackAll(format, data, start - 1, MAX_RESULTS - given);
   },
 
   size(text: LuaValue) {
@@ -95,8 +95,8 @@ function packAll(format: StructFormat, values: readonly LuaValue[]): void {
 
 /** The integer of 64 bits that C makes of a number on x86-64. */
 function wholeNumber(n: number): number {
-  if (Number.isNaN(n) || n < -MOST_SIGNED) return -MOST_SIGNED;
-  return n < 2 * MOST_SIGNED ? Math.trunc(n) : 0;
+  if (Number.isNaN(n) || n < -MAX_SIGNED) return -MAX_SIGNED;
+  return n < 2 * MAX_SIGNED ? Math.trunc(n) : 0;
 }
 
 /** Writes the lowest bytes of an integer; those behind the eighth are 0. */
@@ -110,7 +110,7 @@ function writeWords(high: number, low: number, size: number, isBigEndian: boolea
 }
 
 /** `start`: negative ones are far behind the end, as in C. */
-function unpackAll(format: StructFormat, data: string, start: number, most: number): LuaResults {
+function unpackAll(format: StructFormat, data: string, start: number, max: number): LuaResults {
   const results: LuaValue[] = [];
   let position = start;
   while (format.next()) {
@@ -118,7 +118,7 @@ function unpackAll(format: StructFormat, data: string, start: number, most: numb
     let { size } = format;
     position += format.padding(position);
     if (position < 0 || position > data.length - size) badArgument(2, 'unpack', TOO_SHORT);
-    if (results.length + 2 > most) throw new LuaError('stack overflow (too many results)', 1);
+    if (results.length + 2 > max) throw new LuaError('stack overflow (too many results)', 1);
     if (format.isInteger) results.push(integerAt(data, position, size, isBigEndian, option >= 'a'));
     else if (option === 'f') results.push(floatOf(wordAt(data, position, 4, isBigEndian, 0)));
     else if (option === 'd') {
@@ -139,11 +139,11 @@ function unpackAll(format: StructFormat, data: string, start: number, most: numb
 }
 
 /** Takes the last result: the size of a string. */
-function sizeBefore(results: LuaValue[], most: number): number {
+function sizeBefore(results: LuaValue[], max: number): number {
   const n = numberOf(results.at(-1));
   if (n === undefined) throw new LuaError("format 'c0' needs a previous size", 1);
   const size = wholeNumber(n);
-  if (size < 0 || size > most) badArgument(2, 'unpack', TOO_SHORT);
+  if (size < 0 || size > max) badArgument(2, 'unpack', TOO_SHORT);
   results.pop();
   return size;
 }

@@ -89,12 +89,12 @@ function getn(table: LuaValue): number {
 /** The largest positive key. */
 function maxn(table: LuaValue): number {
   const cursor = new TableCursor(checkTable(table, 1, 'maxn', arguments.length), undefined);
-  let most = 0;
+  let max = 0;
   while (cursor.advance()) {
     spend(1);
-    if (typeof cursor.key === 'number' && cursor.key > most) most = cursor.key;
+    if (typeof cursor.key === 'number' && cursor.key > max) max = cursor.key;
   }
-  return most;
+  return max;
 }
 
 // ---- text

@@ -17,13 +17,13 @@ import type { LuaFunction, LuaValue } from './lua-values.ts';
 /** Steps between two looks at the clock: some 100 µs. */
 const STEPS_PER_LOOK = 20_000;
 /** Redis's Lua allows 20,000 nested calls. */
-export const MOST_DEPTH = 19_990;
+export const MAX_DEPTH = 19_990;
 /** A script may allocate this much before the heap is measured. */
 export const BYTES_PER_MEASUREMENT = 4 * 1024 * 1024;
 /** An operation that counts as one step may read or copy a whole text. Between two looks at the clock it may be this much. */
 const TEXT_BYTES_PER_LOOK = 32 * 1024 * 1024;
 /** Pcall can catch that memory is short. This many times as much ends the script. */
-const MOST_EXCESS = 1.25;
+const MAX_EXCESS = 1.25;
 /** So does a script that catches the error this many times in a row, because each time costs a collection of the whole heap. */
 const MAX_FAILED_COLLECTIONS = 3;
 /**
@@ -69,12 +69,12 @@ export const run = {
   /** False: the script must end. Called about every 100 µs. */
   mayGoOn: always,
   /** The heap must stay below this many bytes. */
-  mostHeapBytes: Number.POSITIVE_INFINITY,
+  maxHeapBytes: Number.POSITIVE_INFINITY,
   /** The lowest measurement of the heap during this script. What is above it is the script's own. */
   minHeapBytes: Number.POSITIVE_INFINITY,
   /** Collections in a row after which an allocation still had no room. */
   failedCollections: 0,
-  /** The engine sets it together with `mostHeapBytes`. It may stop as soon as `isEnough` returns true. */
+  /** The engine sets it together with `maxHeapBytes`. It may stop as soon as `isEnough` returns true. */
   collectGarbage: (_isEnough: () => boolean): void => {},
   /** Bytes of joined strings that may still be left as references to their parts. */
   lazyBytes: 0,
@@ -223,11 +223,11 @@ export function noteText(length: number): void {
 function measure(bytes: number): void {
   run.hasMeasured = true;
   run.bytes = BYTES_PER_MEASUREMENT;
-  if (!isOverHeap(run.mostHeapBytes, bytes)) {
+  if (!isOverHeap(run.maxHeapBytes, bytes)) {
     run.failedCollections = 0;
     return;
   }
-  if (bytes < run.mostHeapBytes) run.failedCollections++;
+  if (bytes < run.maxHeapBytes) run.failedCollections++;
   // so that the next allocation is measured again
   run.bytes = 0;
   throw new LuaError('not enough memory', 0);
@@ -235,7 +235,7 @@ function measure(bytes: number): void {
 
 /** True if the script must end because of its memory: it has caught "not enough memory", or takes memory that nothing counts. */
 export function isHeapFull(): boolean {
-  return run.failedCollections >= MAX_FAILED_COLLECTIONS || isOverHeap(run.mostHeapBytes * MOST_EXCESS, 0);
+  return run.failedCollections >= MAX_FAILED_COLLECTIONS || isOverHeap(run.maxHeapBytes * MAX_EXCESS, 0);
 }
 
 /** Would `bytes` more take the heap over `limit`? Garbage is collected before a script suffers from it. */

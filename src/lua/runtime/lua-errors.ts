@@ -6,7 +6,7 @@
  * a line.
  */
 import { type CallNote, isCompiled, noteOf, type Place, placeOf } from './code-files.ts';
-import { counted, joinedText, MOST_DEPTH, overflow, run, spend } from './limits.ts';
+import { counted, joinedText, MAX_DEPTH, overflow, run, spend } from './limits.ts';
 import type { LuaFunction, LuaResults, LuaValue } from './lua-values.ts';
 
 const LIBRARY_CALL = 'callFromLibrary';
@@ -15,7 +15,7 @@ const COROUTINE_START = 'resumeBody';
 /** Enough for `error('text')`, which should be fast: each frame costs half a microsecond. */
 const FEW_FRAMES = 4;
 /** Deeper frames are of no interest. */
-const MOST_FRAMES = 30;
+const MAX_FRAMES = 30;
 /** To read a stack takes some 50 µs. */
 const STEPS_PER_STACK = 10_000;
 
@@ -37,7 +37,7 @@ export class LuaError {
    */
   constructor(value: LuaValue, level = 0, skipped = 0) {
     this.skipped = skipped;
-    this.trace = run.guards > 0 ? null : stack(MOST_FRAMES, LuaError);
+    this.trace = run.guards > 0 ? null : stack(MAX_FRAMES, LuaError);
     this.value = typeof value === 'string' && level > 0 ? joinedText(where(level) + value) : value;
   }
 
@@ -56,7 +56,7 @@ export function where(level: number): string {
 
 /** The line of the innermost Lua code; 0: none runs. */
 export function runningLine(): number {
-  return places(stack(MOST_FRAMES, runningLine)).find((place) => place !== null)?.line ?? 0;
+  return places(stack(MAX_FRAMES, runningLine)).find((place) => place !== null)?.line ?? 0;
 }
 
 /** How the running library function was called. Null: by the library (pcall, for example), so that it has no name. */
@@ -84,7 +84,7 @@ function caller(level: number): Place | null | undefined {
 function levels(count: number, top: unknown): NodeJS.CallSite[] {
   spend(STEPS_PER_STACK);
   const found = ownLevels(framesOf(stack(FEW_FRAMES, top)));
-  return found.length < count ? ownLevels(framesOf(stack(MOST_FRAMES, top))) : found;
+  return found.length < count ? ownLevels(framesOf(stack(MAX_FRAMES, top))) : found;
 }
 
 /** Those of the running coroutine. */
@@ -129,7 +129,7 @@ function places(trace: Trace): (Place | null)[] {
 /** Stack that a call by the library needs, in units of `run.depth`. */
 const CALL_DEPTH = 3;
 /** Calls by the library in each other, as in Lua. */
-const MOST_NESTED = 198;
+const MAX_NESTED = 198;
 
 /** The `this` of a function that pcall has called directly. */
 export const PROTECTED = Symbol('protected');
@@ -143,8 +143,8 @@ export function raise(receiver: unknown, error: LuaError): LuaResults {
 /** Calls a function of the script from the library, and passes `this` on. */
 export function callFromLibrary(this: unknown, f: LuaFunction, ...args: readonly LuaValue[]): LuaResults {
   const { depth, nested } = run;
-  if (nested === MOST_NESTED) throw new LuaError('C stack overflow');
-  if ((run.depth = depth + CALL_DEPTH) > MOST_DEPTH) overflow();
+  if (nested === MAX_NESTED) throw new LuaError('C stack overflow');
+  if ((run.depth = depth + CALL_DEPTH) > MAX_DEPTH) overflow();
   run.nested = nested + 1;
   run.calledByLibrary = f;
   const results = f.call(this, ...counted(args));
@@ -156,8 +156,8 @@ export function callFromLibrary(this: unknown, f: LuaFunction, ...args: readonly
 /** Calls a metamethod for an operator. For errors in it, the code with the operator is its caller. */
 export function callMetamethod(f: LuaFunction, ...args: readonly LuaValue[]): LuaResults {
   const { depth, nested } = run;
-  if (nested === MOST_NESTED) throw new LuaError('C stack overflow', 1);
-  if ((run.depth = depth + CALL_DEPTH) > MOST_DEPTH) overflow();
+  if (nested === MAX_NESTED) throw new LuaError('C stack overflow', 1);
+  if ((run.depth = depth + CALL_DEPTH) > MAX_DEPTH) overflow();
   run.nested = nested + 1;
   const results = f(...args);
   run.depth = depth;

@@ -9,7 +9,7 @@ const bits = new BigUint64Array(1);
 const float = new Float64Array(bits.buffer);
 const MANTISSA_BITS = 52n;
 /** toFixed writes larger numbers with an exponent. */
-const MOST_FIXED = 1e21;
+const MAX_FIXED = 1e21;
 
 /** n / 10^-places, rounded. */
 function steps(n: number, places: number): bigint {
@@ -30,7 +30,7 @@ function steps(n: number, places: number): bigint {
 /** `%.{places}f` */
 export function fixedDigits(n: number, places: number): string {
   // a tie at this place is an odd number of steps of 2^-(places + 1)
-  if (n < MOST_FIXED && !Number.isInteger(n * 2 ** (places + 1))) return n.toFixed(places);
+  if (n < MAX_FIXED && !Number.isInteger(n * 2 ** (places + 1))) return n.toFixed(places);
   if (Number.isInteger(n)) {
     const whole = n < Number.MAX_SAFE_INTEGER ? `${n}` : `${BigInt(n)}`;
     return places === 0 ? whole : `${whole}.${'0'.repeat(places)}`;

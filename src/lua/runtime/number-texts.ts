@@ -5,7 +5,7 @@ import type { LuaValue } from './lua-values.ts';
 import { generalDigits } from './number-digits.ts';
 
 /** From here on %.14g writes an exponent. */
-const LEAST_EXPONENTIAL = 1e14;
+const MIN_EXPONENTIAL = 1e14;
 /** Text that is longer counts as steps. */
 const FREE_LENGTH = 100;
 const DECIMAL = /^[ \t-\r]*[+-]?(?:\d+(?:\.\d*)?|\.\d+)(?:[eE][+-]?\d+)?[ \t-\r]*$/;
@@ -15,13 +15,13 @@ const NOT_FINITE = /^[ \t-\r]*([+-]?)(?:(inf(?:inity)?)|nan(?:\(\w*\))?)[ \t-\r]
 const INTEGER = /^[ \t-\r]*([+-]?)([\da-zA-Z]+)[ \t-\r]*$/;
 /** Of more hexadecimal digits it only matters whether one is not 0. A BigInt has a limit. */
 const EXACT_DIGITS = 32;
-const MOST_UNSIGNED = 2n ** 64n - 1n;
+const MAX_UNSIGNED = 2n ** 64n - 1n;
 
 /** What `tostring` makes of a number (%.14g). */
 export function textOfNumber(n: number): string {
   if (n === (n | 0)) return n === 0 && 1 / n < 0 ? '-0' : `${n}`;
   const size = Math.abs(n);
-  if (size < LEAST_EXPONENTIAL && size >= 1e-4) {
+  if (size < MIN_EXPONENTIAL && size >= 1e-4) {
     const text = `${n}`;
     // 14 digits and the point, or fewer: JavaScript's shortest text is the same
     if (text.length <= 15 || Number.isInteger(n)) return text;
@@ -114,8 +114,8 @@ export function parseInteger(text: string, base: number): number | undefined {
     // letters of either case follow the 9
     const digit = code < 0x3a ? code - 0x30 : (code | 0x20) - 0x57;
     if (digit >= base) return undefined;
-    if (value <= MOST_UNSIGNED) value = value * BigInt(base) + BigInt(digit);
+    if (value <= MAX_UNSIGNED) value = value * BigInt(base) + BigInt(digit);
   }
-  if (value > MOST_UNSIGNED) return Number(MOST_UNSIGNED);
+  if (value > MAX_UNSIGNED) return Number(MAX_UNSIGNED);
   return Number(parts[1] === '-' ? BigInt.asUintN(64, -value) : value);
 }

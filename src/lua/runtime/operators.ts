@@ -13,7 +13,7 @@ import { numberOf, textOfNumber } from './number-texts.ts';
 import { checkKey, LuaTable } from './table.ts';
 
 /** Lua gives up after this many tables that refer to each other by __index. */
-const MOST_LINKS = 100;
+const MAX_LINKS = 100;
 
 /** The methods of strings. */
 export let stringMethods: LuaTable | null = null;
@@ -67,7 +67,7 @@ export function field(object: LuaValue, name: string, names?: string): LuaValue 
 }
 
 function indexFurther(object: LuaValue, key: LuaValue, names?: string): LuaValue {
-  for (let links = 0; links < MOST_LINKS; links++) {
+  for (let links = 0; links < MAX_LINKS; links++) {
     let handler: LuaValue;
     if (object instanceof LuaTable) {
       const value = object.get(key);
@@ -91,7 +91,7 @@ export function setIndex(object: LuaValue, key: LuaValue, value: LuaValue, names
 }
 
 function setFurther(object: LuaValue, key: LuaValue, value: LuaValue, names?: string): void {
-  for (let links = 0; links < MOST_LINKS; links++) {
+  for (let links = 0; links < MAX_LINKS; links++) {
     if (!(object instanceof LuaTable)) return operandError('index', object, names);
     checkKey(key);
     const handler = object.get(key) === undefined ? metamethod(object, '__newindex') : undefined;

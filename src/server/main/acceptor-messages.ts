@@ -43,8 +43,8 @@ export function acceptorHandlers(acceptor: Acceptor): MessageHandlers<FromWorker
     'abort-shutdown': (message) => answer(message)(shutdown.abort() ? '+OK\r\n' : `-${ERR.NO_SHUTDOWN}\r\n`),
     listen: async (message) => answer(message)(await listen(acceptor)),
     resize: async (message) => {
-      const problem = await acceptor.pool.follow();
-      answer(message)(problem === null ? await listen(acceptor) : `-${failed('workers', problem)}\r\n`);
+      const errorText = await acceptor.pool.follow();
+      answer(message)(errorText === null ? await listen(acceptor) : `-${failed('workers', errorText)}\r\n`);
     },
     'move-shard': (message) => answer(message)(acceptor.balancer.move(message.shard, message.to)),
     save: (message) => saving.save(message.how, answer(message)),
@@ -82,8 +82,8 @@ async function reload(acceptor: Acceptor, loadsAof: boolean): Promise<string> {
   if ((access.stateBits() & LOADING_BITS) !== 0) return '-LOADING the data set is being loaded already\r\n';
   // the final snapshot would have only the keys that are loaded by then
   if (acceptor.shutdown.hasBegun) return '-ERR The server is shutting down\r\n';
-  const problem = await reloadJournals({
+  const errorText = await reloadJournals({
     ...{ supervisor, access, memory: memory.journal, snapshots, settings, log, loadsAof },
   });
-  return problem === null ? '+OK\r\n' : `-ERR ${problem}\r\n`;
+  return errorText === null ? '+OK\r\n' : `-ERR ${errorText}\r\n`;
 }

@@ -28,7 +28,7 @@ import { NOTICES, SocketPassage, socketWay } from '../net/socket-passage.ts';
 import { TcpListeners } from '../net/tcp-listeners.ts';
 import { TlsStore } from '../net/tls-store.ts';
 import { DataDirectory, placeOf } from '../persistence/data-directory.ts';
-import { claimNumber, noteClaim } from '../persistence/folder-claim.ts';
+import { claimNumber, noteClaim } from '../persistence/directory-claim.ts';
 import { JournalRenewal } from '../persistence/journal-renewal.ts';
 import { baseBytes } from '../persistence/journal-rewrite.ts';
 import { switchMemoryRules } from '../persistence/memory-rule-switch.ts';
@@ -39,7 +39,7 @@ import { underAllLatchesSoon } from '../threads/all-latches.ts';
 import { commandsNamedBy } from '../threads/command-names.ts';
 import { MemoryPrefaulter } from '../threads/memory-prefaulter.ts';
 import { handleMessage } from '../threads/message-handlers.ts';
-import { mostClients, openFileLimit } from '../threads/open-files.ts';
+import { maxClients, openFileLimit } from '../threads/open-files.ts';
 import { runPeriodically } from '../threads/periodic-tasks.ts';
 import { Rest } from '../threads/rest.ts';
 import { RunningScripts } from '../threads/running-scripts.ts';
@@ -62,7 +62,7 @@ import { CANNOT_LOAD, Startup } from './startup.ts';
 import { WorkerPool } from './worker-pool.ts';
 
 /** Clients wait this long for the data before they get LOADING. */
-const PATIENCE_MS = 150;
+const TIMEOUT_MS = 150;
 
 export class Acceptor {
   readonly host: Host;
@@ -118,7 +118,7 @@ export class Acceptor {
     const startup = (this.startup = new Startup(settings, host, loaded.configFile === ''));
     const log = (this.log = startup.log);
     const dataDirectory = (this.dataDirectory = new DataDirectory(settings, log, host));
-    if (!settings.flag('raft')) startup.refuseRaftFolder();
+    if (!settings.flag('raft')) startup.refuseRaftDirectory();
     if (starts.some((start) => start.skipsFiles)) dataDirectory.skipsFiles = true;
     const wanted = settings.number('shards');
     const shards = startup.step(CANNOT_LOAD, () => dataDirectory.open(wanted || availableParallelism(), wanted !== 0));
@@ -130,18 +130,18 @@ export class Acceptor {
         workerLinks.length,
         { shards, isStriped: dataDirectory.isStriped },
         host.clock.wallMs(),
-        host.mostShardBytes,
+        host.maxShardBytes,
         starts,
       ),
     ));
     const { shared, journal } = memory;
-    const workers = shared.mostWorkers;
+    const workers = shared.maxWorkers;
     this.threads = FIRST_WORKER + workers;
     const access = (this.access = new ShardAccess(shared, ACCEPTOR, this.threads));
     this.commands = commandsNamedBy(commands, settings.text('rename-command'));
     const users = threadUsers(memory.users, this.commands, settings, access);
-    const problem = loadUsers(settings, users);
-    if (problem !== null) startup.fatal(`The users cannot be loaded: ${problem}`);
+    const errorText = loadUsers(settings, users);
+    if (errorText !== null) startup.fatal(`The users cannot be loaded: ${errorText}`);
     if (settings.flag('appendonly')) noteClaim(access.process, claimNumber(dataDirectory.place));
     const saves = (this.saves = new Float64Array(memory.saves));
     const counters = (this.counters = new Counters(memory.counters, COUNTER_NAMES, workers + 1));
@@ -278,10 +278,10 @@ export class Acceptor {
     }, false);
     access.doorbells[ACCEPTOR].listen(onRing);
     host.atExit(() => access.doorbells[ACCEPTOR].close());
-    const patience = host.after(PATIENCE_MS, () => newConnections.acceptAll());
+    const timeout = host.after(TIMEOUT_MS, () => newConnections.acceptAll());
     await this.load();
-    const problem = switchRules({ access, memory: this.memory.journal }, settings.text('durability-rule'));
-    if (problem !== null) startup.fatal(`The durability rules cannot be put in force: ${problem}`);
+    const errorText = switchRules({ access, memory: this.memory.journal }, settings.text('durability-rule'));
+    if (errorText !== null) startup.fatal(`The durability rules cannot be put in force: ${errorText}`);
     switchMemoryRules(access, settings.text('memory-rule'));
     for (const part of featureParts) await part.afterLoad?.();
     await underAllLatchesSoon(access, () => {
@@ -290,7 +290,7 @@ export class Acceptor {
       access.setState(STATE.loading, false);
     });
     for (const part of featureParts) await part.beforeAccept?.();
-    patience.close();
+    timeout.close();
     newConnections.acceptAll();
     for (const part of featureParts) await part.afterStart?.();
     shutdown.noteServing();
@@ -347,12 +347,12 @@ export class Acceptor {
   /** Lowers `maxclients` if clients could use up the file descriptors that the server needs itself. */
   private limitClients(): void {
     const { settings, startup, log } = this;
-    const most = mostClients(this.newConnections.waiting, this.memory.shared.shards.length);
-    if (settings.number('maxclients') <= most) return;
+    const max = maxClients(this.newConnections.waiting, this.memory.shared.shards.length);
+    if (settings.number('maxclients') <= max) return;
     const allowed = `the system allows ${openFileLimit()} open files (ulimit -n)`;
-    if (most < 1) startup.fatal(`There is no room for clients: ${allowed}`);
-    settings.change(() => new Map([['maxclients', most]]));
-    log.line('warning', `maxclients has been reduced to ${most}: ${allowed}`);
+    if (max < 1) startup.fatal(`There is no room for clients: ${allowed}`);
+    settings.change(() => new Map([['maxclients', max]]));
+    log.line('warning', `maxclients has been reduced to ${max}: ${allowed}`);
   }
 
   private async startThreads(staticReader: boolean): Promise<void> {

@@ -53,8 +53,8 @@ export class ConnectionRouter {
     const { settings, owners, openConnections } = this.parts;
     // with rings every owner runs commands anyway
     if (!this.isOn || settings.text('cross-shard') === 'ring') return owners.inService;
-    const least = Math.ceil(openConnections() / CONNECTIONS_PER_WORKER);
-    return Math.min(Math.max(this.needed.count, least), owners.inService);
+    const min = Math.ceil(openConnections() / CONNECTIONS_PER_WORKER);
+    return Math.min(Math.max(this.needed.count, min), owners.inService);
   }
 
   noteReport(worker: number, report: LoadReport): void {

@@ -23,13 +23,13 @@ export class LatchHoldReport {
     host: Host,
     commands: CommandTable,
     access: ShardAccess,
-    shared: Pick<SharedMemory, 'mostWorkers'>,
+    shared: Pick<SharedMemory, 'maxWorkers'>,
     log: (text: string) => void,
   ) {
     this.host = host;
     this.commands = commands;
     this.access = access;
-    this.workers = shared.mostWorkers;
+    this.workers = shared.maxWorkers;
     this.watch = new LatchWatch(access.latches, access.heartbeats, FIRST_REPORT_MS);
     this.log = log;
   }

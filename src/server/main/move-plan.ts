@@ -16,7 +16,7 @@ const GAP = 0.3;
 /** Or if it has this many times its fair share of connections. */
 const CROWDED = 1.5;
 /** A move costs three threads some 50 µs each. */
-const MOST_MOVES = 128;
+const MAX_MOVES = 128;
 
 export interface Move extends MoveOrder {
   readonly from: number;
@@ -96,7 +96,7 @@ class MovePlan {
   }
 
   leastBy(measure: 'busy' | 'active', among = this.targets): Place {
-    return among.reduce((least, place) => (place[measure] < least[measure] ? place : least));
+    return among.reduce((min, place) => (place[measure] < min[measure] ? place : min));
   }
 
   /** If the owner does not serve, all connections that use its shards still meet at one worker. */
@@ -107,7 +107,7 @@ class MovePlan {
 
   /** `accepts` gets the load that would go from `from` to `to`. */
   private tryMove(connection: ConnectionLoad, from: Place, to: Place, accepts: (shift: number) => boolean): void {
-    if (this.moves.length >= MOST_MOVES) return;
+    if (this.moves.length >= MAX_MOVES) return;
     if (to.active < this.fairShare) {
       if (accepts(connection.load)) this.move(connection, from, to);
       return;

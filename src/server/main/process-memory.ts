@@ -30,7 +30,7 @@ import { createTopologyMemory } from '../../storage/shard/topology.ts';
 import { TlsStore } from '../net/tls-store.ts';
 import { clientCapacity } from '../threads/open-files.ts';
 import type { ThreadStart } from '../threads/thread-messages.ts';
-import { mostWorkers } from '../threads/worker-count.ts';
+import { maxWorkers } from '../threads/worker-count.ts';
 import type { MainStart } from './feature.ts';
 
 /** More parallel syncs do not make a disk faster. */
@@ -48,17 +48,17 @@ export function createProcessMemory(
   firstWorkers: number,
   { shards, isStriped = false }: Sharding,
   startedMs: number,
-  mostShardBytes: number,
+  maxShardBytes: number,
   starts: readonly MainStart[],
 ): ProcessMemory {
-  const workers = mostWorkers(settings.number('max-workers'), firstWorkers);
-  const arenaBytes = Math.min(arenaRoom(totalmem()), mostShardBytes);
+  const workers = maxWorkers(settings.number('max-workers'), firstWorkers);
+  const arenaBytes = Math.min(arenaRoom(totalmem()), maxShardBytes);
   const databases = settings.number('databases');
   const hashKey = starts.find((start) => start.hashKey !== undefined)?.hashKey ?? [random32() | 0, random32() | 0];
   const shared = createSharedMemory({
     shards,
     workers: firstWorkers,
-    mostWorkers: workers,
+    maxWorkers: workers,
     databases,
     // A replica loads the snapshot of its master into hidden databases.
     rootCount: 2 * databases,
@@ -97,6 +97,6 @@ export function createProcessMemory(
     topology: createTopologyMemory(settings.flag('cluster-enabled')),
     features: Object.assign({}, ...starts.map((start) => start.createMemory?.(shared))),
     saves: createSaveState(startedMs),
-    replication: createReplicationMemory(workers, newHistoryId(), mostShardBytes),
+    replication: createReplicationMemory(workers, newHistoryId(), maxShardBytes),
   };
 }

@@ -13,7 +13,7 @@ export class ServiceManager {
   private readonly kind: ReturnType<typeof supervisorOf>;
   private readonly wanted: string;
   private readonly log: Log;
-  private patience: NodeJS.Timeout | undefined;
+  private timeout: NodeJS.Timeout | undefined;
   private hasFailed = false;
 
   constructor(settings: SettingsStore, log: Log) {
@@ -31,12 +31,12 @@ export class ServiceManager {
     if (kind !== 'systemd') return;
     this.send('STATUS=Skein is loading...\n');
     // otherwise systemd ends a server that loads longer than TimeoutStartSec
-    this.patience = setInterval(() => this.send(`EXTEND_TIMEOUT_USEC=${3 * STILL_THERE_MS * 1000}\n`), STILL_THERE_MS);
-    this.patience.unref();
+    this.timeout = setInterval(() => this.send(`EXTEND_TIMEOUT_USEC=${3 * STILL_THERE_MS * 1000}\n`), STILL_THERE_MS);
+    this.timeout.unref();
   }
 
   ready(): void {
-    clearInterval(this.patience);
+    clearInterval(this.timeout);
     this.send('STATUS=Ready to accept connections\n');
     this.send('READY=1\n');
     if (this.kind !== 'upstart') return;
@@ -47,12 +47,12 @@ export class ServiceManager {
   /** Sends lines to systemd, if it supervises the server. */
   send(lines: string): void {
     if (this.kind !== 'systemd' || this.hasFailed) return;
-    const problem = sendToManager(lines, process.env);
-    if (problem === null) return;
+    const errorText = sendToManager(lines, process.env);
+    if (errorText === null) return;
     this.hasFailed = true;
     this.log.line(
       'warning',
-      `systemd cannot be notified: ${problem}. It ends services of Type=notify that stay silent.`,
+      `systemd cannot be notified: ${errorText}. It ends services of Type=notify that stay silent.`,
     );
   }
 }

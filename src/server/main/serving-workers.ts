@@ -27,18 +27,18 @@ export class ServingWorkers {
   /** The counts that the last rounds have asked for, oldest first. */
   private wishes: number[] = [];
 
-  /** Called once a round. `most`: the workers in service. */
-  update(demand: Demand, most: number): void {
-    this.count = Math.min(this.count, most);
-    const wishes = [...this.wishes, Math.min(this.wish(demand), most)].slice(-ROUNDS_TO_SHRINK);
+  /** Called once a round. `max`: the workers in service. */
+  update(demand: Demand, max: number): void {
+    this.count = Math.min(this.count, max);
+    const wishes = [...this.wishes, Math.min(this.request(demand), max)].slice(-ROUNDS_TO_SHRINK);
     const more = wishes.length >= ROUNDS_TO_GROW ? Math.min(...wishes.slice(-ROUNDS_TO_GROW)) : 0;
-    const fewer = wishes.length === ROUNDS_TO_SHRINK ? Math.max(...wishes) : most;
+    const fewer = wishes.length === ROUNDS_TO_SHRINK ? Math.max(...wishes) : max;
     const count = more > this.count ? more : Math.min(fewer, this.count);
     this.wishes = count === this.count ? wishes : [];
     this.count = count;
   }
 
-  private wish({ busy, cores }: Demand): number {
+  private request({ busy, cores }: Demand): number {
     const { count } = this;
     const room = Math.floor(cores + 1 - CORE_TO_JOIN);
     if (busy >= count * BUSY && room > count) return room;

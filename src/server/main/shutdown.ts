@@ -212,8 +212,8 @@ export class Shutdown {
     if (!wanted) return true;
     log.line('notice', 'Saving the final RDB snapshot before exiting.');
     this.parts.manager.send('STATUS=Saving the final RDB snapshot\n');
-    const problem = await save();
-    if (problem === null || this.forced) return true;
+    const errorText = await save();
+    if (errorText === null || this.forced) return true;
     log.line('warning', "Error trying to save the DB, can't exit.");
     this.parts.manager.send("STATUS=Error trying to save the DB, can't exit.\n");
     await underAllLatchesSoon(access, () => access.setState(STATE.shuttingDown, false));

@@ -56,5 +56,5 @@ function checkRenames({ values, places }: LoadedSettings, commands: CommandTable
   const refused = renameCommands(commands.copy(), renames);
   if (refused === null) return;
   const place = places.get('rename-command')?.[refused.index];
-  throw new SettingsError(`${place}: 'rename-command' cannot be obeyed: ${refused.problem}.`);
+  throw new SettingsError(`${place}: 'rename-command' cannot be obeyed: ${refused.errorText}.`);
 }

@@ -2,7 +2,7 @@
 
 import { existsSync, writeFileSync } from 'node:fs';
 import { resolve } from 'node:path';
-import { raftFolder } from '../../config/settings-raft.ts';
+import { raftDirectory } from '../../config/settings-raft.ts';
 import type { SettingsStore } from '../../config/settings-store.ts';
 import { enumWord } from '../../config/settings-table.ts';
 import { REDIS_VERSION, SKEIN_VERSION } from '../../config/version.ts';
@@ -27,10 +27,10 @@ export class Startup {
     this.settings = settings;
     this.host = host;
     // first, because a relative log file is in the directory
-    const problem = this.enterDirectory(createsDirectory);
+    const errorText = this.enterDirectory(createsDirectory);
     this.log = new Log(process.pid, host.clock.wallMs, this.openLog());
     this.log.setLevel(enumWord('loglevel', settings.number('loglevel')));
-    if (problem !== null) this.fatal(problem);
+    if (errorText !== null) this.fatal(errorText);
   }
 
   private openLog(): (line: string) => void {
@@ -41,9 +41,9 @@ export class Startup {
     try {
       writeFileSync(path, '', { flag: 'a' });
     } catch (error) {
-      const problem = `Can't open the log file: ${(error as Error).message}`;
-      host.complain(problem);
-      host.exit(1, problem);
+      const errorText = `Can't open the log file: ${(error as Error).message}`;
+      host.complain(errorText);
+      host.exit(1, errorText);
     }
     return logSink(path, host);
   }
@@ -60,11 +60,11 @@ export class Startup {
   }
 
   /** Without Raft, the server would ignore the data of the group. */
-  refuseRaftFolder(): void {
-    const folder = raftFolder(this.settings.path('dir'));
-    if (!existsSync(`${folder}/identity`)) return;
+  refuseRaftDirectory(): void {
+    const directory = raftDirectory(this.settings.path('dir'));
+    if (!existsSync(`${directory}/identity`)) return;
     this.fatal(
-      `${folder} has the data of a Raft group: start with --raft yes. ` +
+      `${directory} has the data of a Raft group: start with --raft yes. ` +
         'To use the data without Raft, run SAVE on the leader, and copy its dump.rdb into an empty directory.',
     );
   }

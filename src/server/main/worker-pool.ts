@@ -61,7 +61,7 @@ export class WorkerPool {
 
   private get wanted(): number {
     const { settings, memory } = this.acceptor;
-    return wantedWorkers(settings.number('workers'), memory.shared.mostWorkers);
+    return wantedWorkers(settings.number('workers'), memory.shared.maxWorkers);
   }
 
   private inTurn<T>(change: () => Promise<T>): Promise<T> {
@@ -73,22 +73,22 @@ export class WorkerPool {
     const { access, balancer, log, settings, shutdown } = this.acceptor;
     const before = access.owners.inService;
     if (workers === before) return null;
-    const problem = (await this.startMissing(workers)) ?? (shutdown.hasBegun ? 'the server is shutting down' : null);
-    if (problem === null) {
+    const errorText = (await this.startMissing(workers)) ?? (shutdown.hasBegun ? 'the server is shutting down' : null);
+    if (errorText === null) {
       balancer.resize(workers);
       log.line('notice', `Workers in service: ${workers}, before: ${before}`);
     } else {
       settings.change(() => (this.wanted === workers ? new Map([['workers', before]]) : null));
-      log.line('warning', `The number of workers stays ${before}: ${problem}`);
+      log.line('warning', `The number of workers stays ${before}: ${errorText}`);
     }
-    return problem;
+    return errorText;
   }
 
   /** Returns null, or why a thread did not start. */
   private async startMissing(workers: number): Promise<string | null> {
     const { access, supervisor, memory } = this.acceptor;
     // inside EXEC, CONFIG SET cannot refuse it
-    if (workers > memory.shared.mostWorkers) return `max-workers is ${memory.shared.mostWorkers}`;
+    if (workers > memory.shared.maxWorkers) return `max-workers is ${memory.shared.maxWorkers}`;
     if (workers > this.rings.length) {
       this.growRings(workers);
       supervisor.broadcast({ kind: 'add-rings', rings: this.rings });

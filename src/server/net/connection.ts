@@ -234,7 +234,7 @@ export class Connection implements Peer, OutputOwner {
     this.batchBeganMs = thread.timing.openSegment(thread.counters[COUNTER.commandsProcessed]);
     const pipeline = thread.pipeline.take();
     const next = this.runCommands(buf, pos, end, pipeline);
-    thread.reply.most = Number.POSITIVE_INFINITY;
+    thread.reply.max = Number.POSITIVE_INFINITY;
     pipeline.release();
     thread.loadMeter.noteBatch(this, this.closeSegment(next === end) - this.batchBeganMs);
     thread.clientRecords.touch(session.record, session.nowMs, session.lastCommand, session.db);
@@ -257,7 +257,7 @@ export class Connection implements Peer, OutputOwner {
     let endsAt = reply.pos + Math.min(BATCH_OUTPUT_BYTES, room);
     // only beyond this output can a reply be large enough for COMMANDLOG
     let stopAt = Math.min(endsAt, reply.pos + limits.loggedReplyBytes - 1);
-    reply.most = reply.pos + room;
+    reply.max = reply.pos + room;
     let untilClock = COMMANDS_PER_CLOCK;
     reader.maxBulkBytes = limits.bulkBytes;
     reader.authenticated = open || session.authenticated;

@@ -9,7 +9,7 @@ export const ROUND_MS = 100;
 /** The system calls of a batch, which its measured time does not include. */
 const SOCKET_MS = 0.005;
 /** A report names at most this many connections. */
-const MOST_REPORTED = 256;
+const MAX_REPORTED = 256;
 /** The share of commands that must meet a busy latch, or be forwarded, for a worker to count as contended. */
 const CONTENDED_SHARE = 0.0002;
 const LOOPBACK = /^(127\.|\[::1\]|\[::ffff:127\.)/;
@@ -48,7 +48,7 @@ export class LoadMeter {
     for (const connection of active) {
       const { id, traffic, nodePort, addr } = connection.session;
       const home = traffic.estimateHome();
-      if (movable.length < MOST_REPORTED && nodePort < 0 && connection.canMove)
+      if (movable.length < MAX_REPORTED && nodePort < 0 && connection.canMove)
         movable.push({ id, home, load: (busy * traffic.busyMs) / batchesMs });
       if (LOOPBACK.test(addr)) local++;
       traffic.busyMs = 0;

@@ -1,7 +1,7 @@
 /** Stands in the place of a client's socket where the client is this process itself: the HTTP port runs commands through it. */
 import type { Session } from '../../engine/api/session.ts';
 
-export interface ReplyTaker {
+export interface ReplySink {
   /** Takes buf[start, end), which are whole replies. True: it does not need the bytes any more. False: it keeps them until `taken`. */
   onReplies(buf: Buffer, start: number, end: number): boolean;
   /** The server has closed the connection: no reply comes any more. */
@@ -12,7 +12,7 @@ export interface CommandConnection {
   readonly session: Session;
   /** Runs the commands of buf[start, end), which are whole frames. Their replies may come at once, or later. */
   run(buf: Buffer, start: number, end: number): void;
-  /** The taker has used `bytes` of the bytes that it kept. */
+  /** The sink has used `bytes` of the bytes that it kept. */
   taken(bytes: number): void;
   close(): void;
 }
@@ -35,11 +35,11 @@ export class LocalSocket implements OutputWriter {
   pendingBytes = 0;
   /** Called when no bytes are pending any more. */
   onDrain: () => void = () => {};
-  private readonly taker: ReplyTaker;
+  private readonly sink: ReplySink;
   private isOpen = true;
 
-  constructor(taker: ReplyTaker) {
-    this.taker = taker;
+  constructor(sink: ReplySink) {
+    this.sink = sink;
   }
 
   get unsentBytes(): number {
@@ -47,7 +47,7 @@ export class LocalSocket implements OutputWriter {
   }
 
   write(buf: Buffer, start: number, end: number): boolean {
-    if (!this.isOpen || this.taker.onReplies(buf, start, end)) return true;
+    if (!this.isOpen || this.sink.onReplies(buf, start, end)) return true;
     this.pendingBytes += end - start;
     return false;
   }
@@ -70,6 +70,6 @@ export class LocalSocket implements OutputWriter {
   destroy(): void {
     if (!this.isOpen) return;
     this.isOpen = false;
-    this.taker.onClosed();
+    this.sink.onClosed();
   }
 }

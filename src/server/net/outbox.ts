@@ -105,7 +105,7 @@ const NO_PLACES: readonly number[] = [];
 /** Longer outputs leave at once: copying costs more than a wake-up. */
 const LONG_OUTPUT_BYTES = 32 * 1024;
 /** More staged bytes would not fit into the processor's caches. */
-const MOST_STAGED_BYTES = 128 * 1024;
+const MAX_STAGED_BYTES = 128 * 1024;
 
 export class Outbox {
   private readonly parts: OutboxParts;
@@ -177,7 +177,7 @@ export class Outbox {
       return;
     }
     this.stage(sink, start, reply.pos, stamps, wrote, writtenFrom, isLate && sink.owedBytes === 0, places);
-    if (free && reply.pos > MOST_STAGED_BYTES) this.sendStaged();
+    if (free && reply.pos > MAX_STAGED_BYTES) this.sendStaged();
     if (pushes !== null) this.stageInFront(pushes);
   }
 

@@ -46,7 +46,7 @@ function canTransfer(): boolean {
 }
 
 /** Nobody else may connect to the workers. */
-function ownFolder(): string {
+function ownDirectory(): string {
   return mkdtempSync(join(tmpdir(), 'skein-')) + sep;
 }
 
@@ -76,7 +76,7 @@ export class SocketPassage {
   /** Returns what a worker needs to get its sockets. */
   prepare(worker: number): SocketSource {
     const { way } = this;
-    const beginning = way === 'transfer' ? '' : way === 'descriptor' ? ownFolder() : uniqueName();
+    const beginning = way === 'transfer' ? '' : way === 'descriptor' ? ownDirectory() : uniqueName();
     return (this.sources[worker] = { way, path: `${beginning}${worker}` });
   }
 

@@ -4,7 +4,7 @@
  */
 
 /** Enough outputs for one sync. */
-const MOST_GATHERED = 64;
+const MAX_GATHERED = 64;
 /**
  * Event loop iterations for which a worker collects outputs before it syncs, measured. Several workers that sync collect for each other, so
  * each needs fewer.
@@ -63,7 +63,7 @@ export class SyncPacing {
    */
   gathersMore(outputs: number): boolean {
     const { connections, syncsAlone } = this.parts;
-    const mayGrow = outputs > this.gathered && outputs < Math.min(MOST_GATHERED, connections());
+    const mayGrow = outputs > this.gathered && outputs < Math.min(MAX_GATHERED, connections());
     if (mayGrow && this.turns < (syncsAlone() ? GATHER_TURNS_ALONE : GATHER_TURNS)) {
       this.gathered = outputs;
       this.turns++;

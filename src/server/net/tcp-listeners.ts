@@ -202,9 +202,9 @@ export class TcpListeners {
     const { settings, tls, warn } = this.parts;
     const old = this.open[kind];
     const isTls = KINDS[kind].name === 'tls';
-    const problem = isTls && place.port !== 0 ? updateTls(settings, tls) : null;
-    if (problem !== null) {
-      warn(problem);
+    const errorText = isTls && place.port !== 0 ? updateTls(settings, tls) : null;
+    if (errorText !== null) {
+      warn(errorText);
       return TLS_REFUSED;
     }
     const isSamePort = old.place.port === place.port;

@@ -19,7 +19,7 @@ import type { TlsStore } from './tls-store.ts';
 /** One iteration starts handshakes for this long, and at least one. */
 const STARTS_MS = 1;
 /** A client that has not finished its handshake after this time is disconnected. */
-const MOST_SECONDS = 60;
+const MAX_SECONDS = 60;
 
 export interface TlsHandshakesParts {
   host: Host;
@@ -29,7 +29,7 @@ export interface TlsHandshakesParts {
 }
 
 /** The one that wants a connection. One of its functions is called, once. */
-export interface TlsTaker {
+export interface TlsSink {
   onSecure(socket: TLSSocket): void;
   onFailure(): void;
 }
@@ -52,7 +52,7 @@ export class TlsHandshakes {
   }
 
   /** Takes a new, paused socket. */
-  begin(raw: Socket, taker: TlsTaker): void {
+  begin(raw: Socket, sink: TlsSink): void {
     const { host, settings, log } = this.parts;
     const addr = addressText(raw.remoteAddress, raw.remotePort);
     const laddr = addressText(raw.localAddress, raw.localPort);
@@ -67,9 +67,9 @@ export class TlsHandshakes {
       if (!done()) return;
       log(`Error accepting a client connection: ${reason} (addr=${addr} laddr=${laddr})`);
       raw.destroy();
-      taker.onFailure();
+      sink.onFailure();
     };
-    const seconds = Math.min(settings.number('timeout') || MOST_SECONDS, MOST_SECONDS);
+    const seconds = Math.min(settings.number('timeout') || MAX_SECONDS, MAX_SECONDS);
     const timer: Timer = host.after(seconds * 1000, () => fail(`no TLS handshake within ${seconds} seconds`));
     this.open.add(raw);
     raw.on('error', () => raw.destroy());
@@ -84,7 +84,7 @@ export class TlsHandshakes {
       const onSecure = (): void => {
         const refusal = this.refusalOf(socket);
         if (refusal !== null) fail(refusal);
-        else if (done()) taker.onSecure(socket);
+        else if (done()) sink.onSecure(socket);
       };
       socket.once('secure', host.guard(onSecure, undefined));
     };

@@ -96,13 +96,15 @@ function accepted(material: TlsMaterial, title: string): TlsMaterial {
 /** Null: the settings name no authorities. */
 function readAuthorities(settings: SettingsStore): string[] | null {
   const file = settings.path('tls-ca-cert-file');
-  const folder = settings.path('tls-ca-cert-dir');
-  if (file === '' && folder === '') return null;
+  const directory = settings.path('tls-ca-cert-dir');
+  if (file === '' && directory === '') return null;
   try {
     const paths = file === '' ? [] : [file];
     // the TLS library finds a certificate by the hash of its subject, which is its name here
-    if (folder !== '')
-      paths.push(...readdirSync(folder).flatMap((name) => (/^[0-9a-f]{8}\.\d+$/.test(name) ? join(folder, name) : [])));
+    if (directory !== '')
+      paths.push(
+        ...readdirSync(directory).flatMap((name) => (/^[0-9a-f]{8}\.\d+$/.test(name) ? join(directory, name) : [])),
+      );
     return paths.map((path) => {
       const text = readFileSync(path, 'latin1');
       new X509Certificate(text);

@@ -14,9 +14,9 @@ const LONG_BYTES = 64 * 1024;
 const HUGE_FRAME_BYTES = 4 * 2 ** 20;
 const LAST_READ_BYTES = 512 * 1024;
 
-function newBuffer(leastBytes: number, frameBytes: number): Buffer {
-  if (frameBytes > HUGE_FRAME_BYTES) return lastingBuffer(Math.max(leastBytes, frameBytes + LAST_READ_BYTES));
-  return Buffer.allocUnsafeSlow(Math.max(leastBytes, frameBytes));
+function newBuffer(minBytes: number, frameBytes: number): Buffer {
+  if (frameBytes > HUGE_FRAME_BYTES) return lastingBuffer(Math.max(minBytes, frameBytes + LAST_READ_BYTES));
+  return Buffer.allocUnsafeSlow(Math.max(minBytes, frameBytes));
 }
 
 export class UnparsedInput {

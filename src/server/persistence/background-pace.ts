@@ -41,7 +41,7 @@ export class BackgroundPace implements SnapshotPace {
   constructor(access: ShardAccess, { thread, shared, saves }: Pick<SaveTask, 'thread' | 'shared' | 'saves'>) {
     this.access = access;
     this.thread = thread;
-    this.workers = shared.mostWorkers;
+    this.workers = shared.maxWorkers;
     this.saves = new Float64Array(saves);
   }
 
@@ -73,8 +73,8 @@ export class BackgroundPace implements SnapshotPace {
     access.admitWrites();
     const begunMs = this.steadyMs();
     const workedMs = begunMs - this.restedMs;
-    const leastMs = this.isHurried ? HURRIED_WORK_MS : WORK_MS;
-    if (workedMs > leastMs && (workedMs > LONG_WORK_MS || this.areClientsServed(begunMs))) {
+    const minMs = this.isHurried ? HURRIED_WORK_MS : WORK_MS;
+    if (workedMs > minMs && (workedMs > LONG_WORK_MS || this.areClientsServed(begunMs))) {
       this.sleep(REST_MS);
       this.restedMs = this.steadyMs();
     }

@@ -37,13 +37,13 @@ export function saveInto(files: Files, task: SaveTask): SaveResult {
   return result;
 }
 
-/** Syncs files and folders. It runs on this thread because the others serve clients. */
-export function runSync({ fds, folders }: SyncTask): SyncResult {
+/** Syncs files and directories. It runs on this thread because the others serve clients. */
+export function runSync({ fds, directories }: SyncTask): SyncResult {
   let fd = -1;
   try {
     for (fd of fds) systemFiles.syncData(fd);
     fd = -1;
-    for (const folder of folders) systemFiles.syncFolder(folder);
+    for (const directory of directories) systemFiles.syncDirectory(directory);
     return { errno: 0, fd };
   } catch (error) {
     return { errno: errnoOf(error), fd };
@@ -55,7 +55,7 @@ class SaveRun {
   private readonly task: SaveTask;
   private readonly access: ShardAccess;
   private readonly pace: BackgroundPace;
-  private readonly result: SaveResult = { problem: '', keys: 0, fileBytes: 0, longestSliceMs: 0, keptBytes: 0 };
+  private readonly result: SaveResult = { errorText: '', keys: 0, fileBytes: 0, longestSliceMs: 0, keptBytes: 0 };
   /** Shards whose snapshot has not been released. */
   private readonly captured = new Set<number>();
   private open: RdbFileWriter | null = null;
@@ -79,12 +79,12 @@ class SaveRun {
         }
       }
     } catch (error) {
-      if (error instanceof SnapshotStopped) this.result.problem = STOPPED;
-      else if (error instanceof Error && 'syscall' in error) this.result.problem = error.message;
-      else if (error instanceof EntryTooLarge) this.result.problem = error.message;
+      if (error instanceof SnapshotStopped) this.result.errorText = STOPPED;
+      else if (error instanceof Error && 'syscall' in error) this.result.errorText = error.message;
+      else if (error instanceof EntryTooLarge) this.result.errorText = error.message;
       else throw error;
       this.open?.abandon();
-      for (const { folder, finalName } of done) removeQuietly(this.files, `${folder}/${finalName}`);
+      for (const { directory, finalName } of done) removeQuietly(this.files, `${directory}/${finalName}`);
       const { latches, snapshots } = this.access;
       for (const shard of this.captured)
         releaseSnapshot({ latch: latches[shard], snapshot: snapshots[shard] }, this.pace);
@@ -92,11 +92,11 @@ class SaveRun {
     return this.result;
   }
 
-  private writeFile({ shards, folder, workingName, finalName }: SaveFile): void {
-    const file = new RdbFileWriter(this.files, `${folder}/${workingName}`);
+  private writeFile({ shards, directory, workingName, finalName }: SaveFile): void {
+    const file = new RdbFileWriter(this.files, `${directory}/${workingName}`);
     this.open = file;
     this.write(shards, this.beginFile(shards, file));
-    file.finish(folder, `${folder}/${finalName}`);
+    file.finish(directory, `${directory}/${finalName}`);
     this.open = null;
     this.result.fileBytes += file.bytes;
   }

@@ -1,8 +1,8 @@
 /** The background thread, as the acceptor uses it. Its tasks are the exports of workers/background.ts. */
 import type { Piscina } from 'piscina';
 import type { Host } from '../../env/host.ts';
-import { hasFeatureTypes } from '../../storage/keyspace/data-type-table.ts';
 import { threadUrl } from '../../env/thread-url.ts';
+import { hasFeatureTypes } from '../../storage/keyspace/data-type-table.ts';
 import type { SaveResult, SaveTask, SyncResult, SyncTask, WarmUpTask } from '../threads/background-tasks.ts';
 
 export class BackgroundThread {
@@ -53,8 +53,8 @@ export class BackgroundThread {
   }
 }
 
-/** Node.js starts no thread in a folder that was removed. Paths do not depend on it: they begin with the setting `dir`. */
-function leaveMissingFolder(host: Host): void {
+/** Node.js starts no thread in a directory that was removed. Paths do not depend on it: they begin with the setting `dir`. */
+function leaveMissingDirectory(host: Host): void {
   try {
     // cwd() returns a cached path; chdir() asks the system
     host.enterDirectory(process.cwd());
@@ -64,7 +64,7 @@ function leaveMissingFolder(host: Host): void {
 }
 
 async function startThread(host: Host): Promise<Piscina> {
-  leaveMissingFolder(host);
+  leaveMissingDirectory(host);
   let pool: Piscina | null = null;
   let fail: (error: Error) => void = () => {};
   const failure = new Promise<never>((_, reject) => {
@@ -83,7 +83,7 @@ async function startThread(host: Host): Promise<Piscina> {
     pool.on('error', fail);
     host.atExit(() => void pool?.destroy());
     // an empty task shows that the thread runs
-    await Promise.race([pool.run({ fds: [], folders: [] } satisfies SyncTask, { name: 'runSync' }), failure]);
+    await Promise.race([pool.run({ fds: [], directories: [] } satisfies SyncTask, { name: 'runSync' }), failure]);
   } catch (error) {
     void pool?.destroy();
     const message = `the background thread cannot start: ${(error as Error).message}`;

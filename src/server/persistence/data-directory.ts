@@ -32,7 +32,7 @@ import { type JournalMemory, openJournal } from '../../storage/journal/journal-m
 import type { ShardAccess } from '../../storage/shard/shard-access.ts';
 import type { Supervisor } from '../threads/supervisor.ts';
 import { writeDataSet } from './data-set-writer.ts';
-import { claimFolder } from './folder-claim.ts';
+import { claimDirectory } from './directory-claim.ts';
 import { wantedPolicies } from './journal-switch.ts';
 import { loadRdbFile, replayShards, scanShards } from './load-requests.ts';
 import { type LoadTotals, loadRedisData } from './redis-takeover.ts';
@@ -42,15 +42,15 @@ import type { Snapshots } from './snapshots.ts';
 /** The place of the data set by the current settings. */
 export function placeOf(settings: SettingsStore): Place {
   const parent = resolve(settings.path('dir'));
-  const folder = resolve(parent, settings.path('appenddirname'));
-  return { files: systemFiles, parent, folder, prefix: settings.path('appendfilename') };
+  const directory = resolve(parent, settings.path('appenddirname'));
+  return { files: systemFiles, parent, directory, prefix: settings.path('appendfilename') };
 }
 
 export class DataDirectory {
   readonly place: Place;
   /** Where the loaded data is in a replication history, if the files tell. */
   streamPlace: StreamPlace | null = null;
-  /** The data is in the folder of a Raft group. Older files are not read. */
+  /** The data is in the directory of a Raft group. Older files are not read. */
   skipsFiles = false;
   private readonly settings: SettingsStore;
   private readonly log: Log;
@@ -76,7 +76,7 @@ export class DataDirectory {
     // a new Raft group takes over what it finds, and makes no data set
     const hasRaft = this.settings.flag('raft');
     if (!hasRaft && !this.settings.flag('appendonly')) return wished;
-    const inUse = hasRaft && !systemFiles.exists(this.place.folder) ? null : claimFolder(this.place, this.host);
+    const inUse = hasRaft && !systemFiles.exists(this.place.directory) ? null : claimDirectory(this.place, this.host);
     if (inUse !== null) throw new DataSetError(inUse);
     this.dataSet = readDataSet(this.place);
     if (!this.settings.flag('appendonly')) this.refuseTwoSources();
@@ -90,13 +90,13 @@ export class DataDirectory {
       this.dataSet = createDataSet(this.place, wished, this.isStriped);
     } else if (insists && this.dataSet.shards !== wished) {
       throw new DataSetError(
-        `The data set in ${this.place.folder} has ${this.dataSet.shards} shards, the setting shards says ${wished}. ` +
+        `The data set in ${this.place.directory} has ${this.dataSet.shards} shards, the setting shards says ${wished}. ` +
           'Their number is fixed when the data set is created.',
       );
     }
     if (this.isStriped && (hasRaft || this.settings.flag('cluster-ports'))) {
       throw new DataSetError(
-        `The data set in ${this.place.folder} was made in cluster mode, so raft and cluster-ports cannot use it. ` +
+        `The data set in ${this.place.directory} was made in cluster mode, so raft and cluster-ports cannot use it. ` +
           'Start without them, run SAVE, stop, and move the folder away. The next start loads the snapshot.',
       );
     }
@@ -126,7 +126,7 @@ export class DataDirectory {
     if (enumWord('changed-redis-files', settings.number('changed-redis-files')) === 'load')
       return findRedisJournal(place);
     throw new DataSetError(
-      `The Redis files in ${place.folder} are not those that were taken over into ${TOP_MANIFEST}: a Redis server has run there ` +
+      `The Redis files in ${place.directory} are not those that were taken over into ${TOP_MANIFEST}: a Redis server has run there ` +
         'since, or they were put there. To keep the data of Skein, move them away. To load them and put the data of Skein ' +
         'aside, set `changed-redis-files load`.',
     );

@@ -34,19 +34,19 @@ export async function writeBases(
   started: () => void,
   hidden: HiddenData | null = null,
 ): Promise<{ bases: ManifestFile[]; keys: number; fileBytes: number } | string> {
-  const folders = beginMaking(place, shards);
+  const directories = beginMaking(place, shards);
   const base = { name: rdbBaseFileName(place.prefix, 1), sequence: 1 };
   const cut = await snapshots.cut(() => true, hidden);
   if (cut === null) throw new Error('data set: there was no cut');
   started();
-  const files = folders.map((folder, shard) => ({
+  const files = directories.map((directory, shard) => ({
     shards: [shard],
-    folder,
+    directory,
     workingName: WORKING_NAME,
     finalName: base.name,
   }));
-  const { problem, keys, fileBytes } = await snapshots.write(cut, files, false);
-  if (problem !== '') return problem;
-  const bases = folders.map(() => base);
+  const { errorText, keys, fileBytes } = await snapshots.write(cut, files, false);
+  if (errorText !== '') return errorText;
+  const bases = directories.map(() => base);
   return { bases, keys, fileBytes };
 }

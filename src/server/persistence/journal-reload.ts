@@ -13,7 +13,7 @@ import { underAllLatchesSoon } from '../threads/all-latches.ts';
 import type { ReplayRequest } from '../threads/thread-messages.ts';
 import { placeOf } from './data-directory.ts';
 import { lockDataSet, unlockDataSet, WORK } from './data-set-lock.ts';
-import { ELSEWHERE, isClaimed } from './folder-claim.ts';
+import { ELSEWHERE, isClaimed } from './directory-claim.ts';
 import { CANNOT_WRITE, turnJournalOffSoon, turnJournalOnSoon } from './journal-switch.ts';
 import { writeOutJournals } from './journal-write-out.ts';
 import { type Loaders, replayShards } from './load-requests.ts';
@@ -31,7 +31,7 @@ export interface ReloadParts extends Loaders {
 }
 
 /**
- * Returns null, or why it was not possible. With the journal off, DEBUG RELOAD writes one into a folder of its own and removes it
+ * Returns null, or why it was not possible. With the journal off, DEBUG RELOAD writes one into a directory of its own and removes it
  * afterwards; DEBUG LOADAOF loads what BGREWRITEAOF has written, if anything.
  */
 export async function reloadJournals(parts: ReloadParts): Promise<string | null> {
@@ -42,10 +42,10 @@ export async function reloadJournals(parts: ReloadParts): Promise<string | null>
   try {
     await setLoading(true);
     switchMemoryRules(access, '');
-    const problem = await reloadLocked(parts);
+    const errorText = await reloadLocked(parts);
     switchMemoryRules(access, parts.settings.text('memory-rule'));
     await setLoading(false);
-    return problem;
+    return errorText;
   } finally {
     unlockDataSet(access.process);
   }
@@ -61,14 +61,14 @@ async function reloadLocked(parts: ReloadParts): Promise<string | null> {
   if (written !== null && written.shards !== memory.shards) return `the data set has ${written.shards} shards`;
   if (written !== null && (written.isStriped === true) !== memory.isStriped)
     return 'the data set has another map of slots';
-  const place = isOn || written !== null ? home : { ...home, folder: `${home.folder}.reload` };
+  const place = isOn || written !== null ? home : { ...home, directory: `${home.directory}.reload` };
   const isTemporary = place !== home;
-  let problem: string | null = null;
+  let errorText: string | null = null;
   if (isTemporary)
-    problem = await turnJournalOnSoon(place, access, memory, new Array<Policy>(memory.shards).fill(POLICY.no));
+    errorText = await turnJournalOnSoon(place, access, memory, new Array<Policy>(memory.shards).fill(POLICY.no));
   // memory is emptied next: everything must be in the files
-  if (problem === null && !writeOutJournals(memory)) problem = CANNOT_WRITE;
-  if (problem === null) {
+  if (errorText === null && !writeOutJournals(memory)) errorText = CANNOT_WRITE;
+  if (errorText === null) {
     const files = currentFiles(place, memory, written === null);
     await empty(access);
     await replayShards(files, parts);
@@ -77,7 +77,7 @@ async function reloadLocked(parts: ReloadParts): Promise<string | null> {
     await turnJournalOffSoon(access, memory);
     removeDataSet(place);
   }
-  return problem;
+  return errorText;
 }
 
 /** Replaces memory by what the open journals have written. The caller has the lock of the data set, and has set STATE.loading. */

@@ -28,7 +28,7 @@ import { underAllLatchesSoon } from '../threads/all-latches.ts';
 import { placeOf } from './data-directory.ts';
 import { lockDataSet, unlockDataSet, WORK } from './data-set-lock.ts';
 import { writeBases } from './data-set-writer.ts';
-import { isClaimed } from './folder-claim.ts';
+import { isClaimed } from './directory-claim.ts';
 import { promisesAlways, wantedPolicies } from './journal-switch.ts';
 import type { Snapshots } from './snapshots.ts';
 
@@ -68,10 +68,10 @@ export class JournalRenewal {
       this.running = false;
       return;
     }
-    const problem = await this.attempt();
-    if (problem !== null && problem !== this.lastProblem) {
-      this.lastProblem = problem;
-      this.parts.log.line('warning', `The journal cannot be written to new files: ${problem}`);
+    const errorText = await this.attempt();
+    if (errorText !== null && errorText !== this.lastProblem) {
+      this.lastProblem = errorText;
+      this.parts.log.line('warning', `The journal cannot be written to new files: ${errorText}`);
     }
     // also after success: another sync may have failed meanwhile
     this.parts.host.after(RETRY_MS, () => this.parts.host.watch(this.retry())).unref();

@@ -34,8 +34,8 @@ import {
   dropUnfinished,
   type Place,
   readShardManifest,
-  removeFolderQuietly,
-  shardFolder,
+  removeDirectoryQuietly,
+  shardDirectory,
   sweepShard,
 } from '../../storage/files/data-set.ts';
 import { beginIncrement, prepareIncrement } from '../../storage/files/journal-file.ts';
@@ -46,7 +46,7 @@ import type { ShardAccess } from '../../storage/shard/shard-access.ts';
 import { type SaveFile, STOPPED } from '../threads/background-tasks.ts';
 import { placeOf } from './data-directory.ts';
 import { writeDataSet } from './data-set-writer.ts';
-import { claimOnce, ELSEWHERE, isClaimed } from './folder-claim.ts';
+import { claimOnce, ELSEWHERE, isClaimed } from './directory-claim.ts';
 import { CANNOT_WRITE } from './journal-switch.ts';
 import { type Cut, type Snapshots, WORKING_NAME } from './snapshots.ts';
 
@@ -65,7 +65,7 @@ type Rotated = NonNullable<ReturnType<JournalControl['rotateJournals']>>;
 
 /** The files of a shard before and after the rewrite. */
 interface ShardPlan {
-  folder: string;
+  directory: string;
   old: ShardManifest;
   base: ManifestFile;
   increment: ManifestFile;
@@ -85,20 +85,20 @@ export async function trackRewrite(
 ): Promise<string | null> {
   const begunMs = host.clock.monotonicMs();
   saves[SAVE.rewriteBegunMs] = begunMs;
-  let problem: string | null = null;
+  let errorText: string | null = null;
   try {
-    problem = await rewrite();
+    errorText = await rewrite();
   } catch (error) {
     const isKnown = error instanceof DamageError || error instanceof DataSetError;
     if (!isKnown && !(error instanceof Error && 'syscall' in error)) throw error;
-    problem = error.message;
+    errorText = error.message;
   }
   saves[SAVE.rewriteBegunMs] = 0;
   saves[SAVE.rewriteLastSeconds] = Math.round((host.clock.monotonicMs() - begunMs) / 1000);
-  if (problem !== STOPPED) saves[SAVE.rewriteFailed] = problem === null ? 0 : 1;
-  if (problem === null) saves[SAVE.rewrites]++;
-  else log.line('warning', `Background AOF rewrite failed: ${problem}`);
-  return problem;
+  if (errorText !== STOPPED) saves[SAVE.rewriteFailed] = errorText === null ? 0 : 1;
+  if (errorText === null) saves[SAVE.rewrites]++;
+  else log.line('warning', `Background AOF rewrite failed: ${errorText}`);
+  return errorText;
 }
 
 /** BGREWRITEAOF with the journal off: writes a data set that a start with `appendonly yes` would load, as in Redis. */
@@ -111,7 +111,7 @@ export function writeUnused(parts: RewriteParts, started: () => void): Promise<s
     try {
       const written = await writeDataSet(place, memory, snapshots, started);
       if (typeof written === 'string') return written;
-      if (written.aside !== null) removeFolderQuietly(systemFiles, written.aside);
+      if (written.aside !== null) removeDirectoryQuietly(systemFiles, written.aside);
       return null;
     } finally {
       dropUnfinished(place);
@@ -124,7 +124,7 @@ export function baseBytes(place: Place, shards: number): number {
   let bytes = 0;
   for (let shard = 0; shard < shards; shard++) {
     const { base } = readShardManifest(place, shard);
-    if (base !== null) bytes += statSync(`${shardFolder(place, shard)}/${base.name}`).size;
+    if (base !== null) bytes += statSync(`${shardDirectory(place, shard)}/${base.name}`).size;
   }
   return bytes;
 }
@@ -146,9 +146,9 @@ class Rewrite {
   private plan(place: Place, shard: number): ShardPlan {
     const old = readShardManifest(place, shard);
     const sequence = 1 + Math.max(old.base?.sequence ?? 0, ...old.increments.map((file) => file.sequence));
-    const folder = shardFolder(place, shard);
+    const directory = shardDirectory(place, shard);
     return {
-      folder,
+      directory,
       old,
       base: { name: rdbBaseFileName(place.prefix, sequence), sequence },
       increment: { name: incrementFileName(place.prefix, sequence), sequence },
@@ -167,7 +167,7 @@ class Rewrite {
     if (!isWhole) return this.giveUp(cut);
     started();
     const result = await snapshots.write(cut, this.saveFiles(), false);
-    if (result.problem !== '') return result.problem;
+    if (result.errorText !== '') return result.errorText;
     this.finish();
     this.parts.log.line(
       'notice',
@@ -177,9 +177,9 @@ class Rewrite {
   }
 
   private saveFiles(): SaveFile[] {
-    return this.plans.map(({ folder, base }, shard) => ({
+    return this.plans.map(({ directory, base }, shard) => ({
       shards: [shard],
-      folder,
+      directory,
       workingName: WORKING_NAME,
       finalName: base.name,
     }));
@@ -221,7 +221,7 @@ class Rewrite {
       for (const plan of this.plans) {
         plan.fd = prepareIncrement({
           files: systemFiles,
-          folder: plan.folder,
+          directory: plan.directory,
           prefix,
           sequence: plan.increment.sequence,
         });
@@ -237,7 +237,10 @@ class Rewrite {
   private async syncRotated(control: JournalControl, { heads, oldFds, rotated }: Rotated): Promise<boolean> {
     const newFds = this.plans.map(({ fd }) => fd);
     const fds = [...oldFds, ...newFds].filter((fd) => fd >= 0);
-    const { errno, fd } = await this.parts.snapshots.sync({ fds, folders: this.plans.map(({ folder }) => folder) });
+    const { errno, fd } = await this.parts.snapshots.sync({
+      fds,
+      directories: this.plans.map(({ directory }) => directory),
+    });
     if (errno !== 0) {
       const index = newFds.includes(fd) ? newFds.indexOf(fd) : oldFds.indexOf(fd);
       control.reportSyncFailure(Math.max(index, 0), errno);
@@ -256,9 +259,9 @@ class Rewrite {
   }
 
   /** Writes and syncs the manifest for the cut under a temporary name. */
-  private writeManifest({ folder, old, increment }: ShardPlan): void {
+  private writeManifest({ directory, old, increment }: ShardPlan): void {
     const content = formatManifest({ base: old.base, increments: [...old.increments, increment] });
-    writeSynced(systemFiles, `${folder}/temp-${this.manifest}`, content);
+    writeSynced(systemFiles, `${directory}/temp-${this.manifest}`, content);
   }
 
   private get manifest(): string {
@@ -266,23 +269,23 @@ class Rewrite {
   }
 
   private nameIncrement(shard: number): void {
-    const { folder } = this.plans[shard];
-    systemFiles.rename(`${folder}/temp-${this.manifest}`, `${folder}/${this.manifest}`);
+    const { directory } = this.plans[shard];
+    systemFiles.rename(`${directory}/temp-${this.manifest}`, `${directory}/${this.manifest}`);
   }
 
   /** Removes the new files of the shards from `first` on, which go on in their old ones. */
   private forgetIncrements(first = 0): void {
-    for (const { folder, fd, increment } of this.plans.slice(first)) {
+    for (const { directory, fd, increment } of this.plans.slice(first)) {
       if (fd >= 0) closeQuietly(systemFiles, fd);
-      removeQuietly(systemFiles, `${folder}/${increment.name}`);
-      removeQuietly(systemFiles, `${folder}/temp-${this.manifest}`);
+      removeQuietly(systemFiles, `${directory}/${increment.name}`);
+      removeQuietly(systemFiles, `${directory}/temp-${this.manifest}`);
     }
   }
 
   /** Puts the new bases into the manifests and removes the old files. */
   private finish(): void {
-    for (const { folder, base, increment } of this.plans)
-      replaceFile(systemFiles, folder, this.manifest, formatManifest({ base, increments: [increment] }));
+    for (const { directory, base, increment } of this.plans)
+      replaceFile(systemFiles, directory, this.manifest, formatManifest({ base, increments: [increment] }));
     for (let shard = 0; shard < this.plans.length; shard++) sweepShard(this.place, shard);
   }
 }

@@ -25,19 +25,19 @@ export interface RuleTargets {
 /** Puts new rules in force. Returns null, or why it failed; then the old rules stay. */
 export function switchRules(targets: RuleTargets, text: string): string | null {
   const { access, memory } = targets;
-  let problem: string | null = null;
+  let errorText: string | null = null;
   underAllLatches(access, () => {
     const before = rulesText(access.process, DURABILITY_RULES);
     if (before === text) return;
     const after = new DurabilityRules(text);
     if (!journalChanges(targets, new DurabilityRules(before), after)) {
-      problem = CANNOT_WRITE;
+      errorText = CANNOT_WRITE;
       return;
     }
     setRulesText(access.process, DURABILITY_RULES, text);
     new JournalControl(memory).setRulesPromise(after.promises);
   });
-  return problem;
+  return errorText;
 }
 
 /** Returns false if the disk refused. */

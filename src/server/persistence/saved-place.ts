@@ -21,17 +21,17 @@ function format(home: Place, memory: JournalMemory, place: StreamPlace): string 
 
 /** The journals are sealed. Throws DamageError and system errors. */
 export function savePlace(home: Place, memory: JournalMemory, place: StreamPlace): void {
-  replaceFile(home.files, home.folder, NAME, Buffer.from(format(home, memory, place), 'latin1'));
+  replaceFile(home.files, home.directory, NAME, Buffer.from(format(home, memory, place), 'latin1'));
 }
 
 /** The journals are recovered. Null: there is no valid file. */
 export function takeSavedPlace(home: Place, memory: JournalMemory, databases: number): StreamPlace | null {
-  const { files, folder } = home;
-  const path = `${folder}/${NAME}`;
+  const { files, directory } = home;
+  const path = `${directory}/${NAME}`;
   if (!files.exists(path)) return null;
   const text = readWhole(files, path).toString('latin1');
   files.remove(path);
-  files.syncFolder(folder);
+  files.syncDirectory(directory);
   const fields = new Map(text.split('\n').map((line) => line.split(' ') as [string, string]));
   const place = placeOfFields(fields, databases);
   return place !== null && text === format(home, memory, place) ? place : null;

@@ -62,15 +62,15 @@ export class Saving {
       return answer('-ERR Background save already in progress\r\n');
     }
     if (how === 'save') {
-      const problem = await snapshots.save(() => {}, false);
-      return answer(problem === null ? '+OK\r\n' : '-ERR\r\n');
+      const errorText = await snapshots.save(() => {}, false);
+      return answer(errorText === null ? '+OK\r\n' : '-ERR\r\n');
     }
     let begun = false;
-    const problem = await snapshots.save(() => {
+    const errorText = await snapshots.save(() => {
       begun = true;
       answer('+Background saving started\r\n');
     });
-    if (!begun) answer(`-ERR Can't save in background: ${problem}\r\n`);
+    if (!begun) answer(`-ERR Can't save in background: ${errorText}\r\n`);
   }
 
   /** `answer`: null if no client asked. */
@@ -103,14 +103,16 @@ export class Saving {
     const place = placeOf(settings);
     let begun = false;
     const write = this.isJournalOn() ? rewriteJournals : writeUnused;
-    const problem = await write({ host, settings, access, memory, snapshots, saves, log }, () => {
+    const errorText = await write({ host, settings, access, memory, snapshots, saves, log }, () => {
       begun = true;
       answer?.(REWRITE_STARTED);
     });
-    if (problem !== null && !begun) answer?.(`-ERR Can't rewrite the append only file: ${problem}\r\n`);
-    if (problem === null) saves[SAVE.baseBytes] = baseBytes(place, memory.shards);
+    if (errorText !== null && !begun) answer?.(`-ERR Can't rewrite the append only file: ${errorText}\r\n`);
+    if (errorText === null) saves[SAVE.baseBytes] = baseBytes(place, memory.shards);
     this.rewriteDelayMs =
-      problem === null ? 0 : Math.min(Math.max(this.rewriteDelayMs * 2, FIRST_REWRITE_DELAY_MS), MAX_REWRITE_DELAY_MS);
+      errorText === null
+        ? 0
+        : Math.min(Math.max(this.rewriteDelayMs * 2, FIRST_REWRITE_DELAY_MS), MAX_REWRITE_DELAY_MS);
     this.noRewriteBeforeMs = this.parts.host.clock.steadyMs() + this.rewriteDelayMs;
   }
 

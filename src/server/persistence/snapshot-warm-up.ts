@@ -34,13 +34,13 @@ const NOWHERE: Files = {
   writePartsAt: (_fd, parts) => parts.reduce((sum, part) => sum + part.length, 0),
   truncate() {},
   syncData() {},
-  syncFolder() {},
+  syncDirectory() {},
   rename() {},
   remove() {},
-  removeFolder() {},
+  removeDirectory() {},
   exists: () => false,
   list: () => [],
-  makeFolder() {},
+  makeDirectory() {},
 };
 
 /** Runs ten snapshots, or fewer if `ended` is set. Returns their number. */
@@ -56,7 +56,7 @@ export function warmUpSnapshots({ ended }: WarmUpTask): number {
     const task: SaveTask = {
       shared,
       thread: THREAD,
-      files: [{ shards: [0], folder: '', workingName: '', finalName: '' }],
+      files: [{ shards: [0], directory: '', workingName: '', finalName: '' }],
       roots: [[space.root(0)]],
       deadlines: [[space.deadlines.count(0)]],
       saves: createSaveState(0),
@@ -70,8 +70,8 @@ export function warmUpSnapshots({ ended }: WarmUpTask): number {
     };
     snapshots[0].begin();
     for (let n = 0; n < KEYS; n += CHANGES_EVERY) setKey(space, n);
-    const { problem } = saveInto(NOWHERE, task);
-    if (problem !== '') throw new Error(`snapshot warm-up: ${problem}`);
+    const { errorText } = saveInto(NOWHERE, task);
+    if (errorText !== '') throw new Error(`snapshot warm-up: ${errorText}`);
   }
   return round;
 }

@@ -128,15 +128,15 @@ export class Snapshots {
     }
     started();
     const shards = access.spaces.map((_, shard) => shard);
-    const file = { shards, folder: settings.path('dir'), workingName: WORKING_NAME, finalName: name };
+    const file = { shards, directory: settings.path('dir'), workingName: WORKING_NAME, finalName: name };
     const result = await this.write(cut, [file], true);
     saves[SAVE.begunMs] = 0;
     saves[SAVE.lastSeconds] = Math.round((this.nowMs() - begunMs) / 1000);
-    if (result.problem === STOPPED) {
+    if (result.errorText === STOPPED) {
       log.line('notice', 'The snapshot was stopped');
       return STOPPED;
     }
-    if (result.problem !== '') return this.noteFailure(result.problem, inBackground);
+    if (result.errorText !== '') return this.noteFailure(result.errorText, inBackground);
     await this.noteOutcome(false);
     saves[SAVE.lastSaveMs] = begunUnixMs;
     this.lastSaveMs = begunMs;
@@ -150,11 +150,11 @@ export class Snapshots {
     return null;
   }
 
-  private async noteFailure(problem: string, inBackground: boolean): Promise<string> {
+  private async noteFailure(errorText: string, inBackground: boolean): Promise<string> {
     if (inBackground) await this.noteOutcome(true);
     this.lastFailureMs = this.nowMs();
-    this.parts.log.line('warning', `Error saving DB on disk: ${problem}`);
-    return problem;
+    this.parts.log.line('warning', `Error saving DB on disk: ${errorText}`);
+    return errorText;
   }
 
   /** Sets the outcome for INFO and for the gate (rule "decide under the latch"). */
@@ -270,7 +270,7 @@ export class Snapshots {
     }
   }
 
-  /** Syncs files and folders on the background thread. */
+  /** Syncs files and directories on the background thread. */
   sync(task: SyncTask): Promise<SyncResult> {
     return this.background.sync(task);
   }

@@ -8,7 +8,7 @@ import type { SharedMemory } from '../../storage/shard/shared-memory.ts';
 export interface SaveFile {
   /** Shards, in the order of writing. */
   shards: readonly number[];
-  folder: string;
+  directory: string;
   workingName: string;
   finalName: string;
 }
@@ -55,24 +55,24 @@ export interface WarmUpTask {
   ended: SharedArrayBuffer;
 }
 
-/** Syncs open files, then folders. */
+/** Syncs open files, then directories. */
 export interface SyncTask {
   fds: readonly number[];
-  folders: readonly string[];
+  directories: readonly string[];
 }
 
-/** `errno` 0 = success, else syncing `fd` failed (-1: a folder). */
+/** `errno` 0 = success, else syncing `fd` failed (-1: a directory). */
 export interface SyncResult {
   errno: number;
   fd: number;
 }
 
-/** `problem` of a task that was stopped. */
+/** `errorText` of a task that was stopped. */
 export const STOPPED = 'it was stopped';
 
-/** `problem` '' = success. */
+/** `errorText` '' = success. */
 export interface SaveResult {
-  problem: string;
+  errorText: string;
   keys: number;
   fileBytes: number;
   longestSliceMs: number;

@@ -12,10 +12,10 @@ export function commandsNamedBy(all: CommandTable, setting: string): CommandTabl
 }
 
 /** Renames commands, in order. Returns null, or the first problem and the index of its rename. */
-export function renameCommands(commands: CommandTable, setting: string): { index: number; problem: string } | null {
+export function renameCommands(commands: CommandTable, setting: string): { index: number; errorText: string } | null {
   for (const [index, [name, newName]] of renamedCommands(setting).entries()) {
-    const problem = commands.rename(name, newName);
-    if (problem !== null) return { index, problem };
+    const errorText = commands.rename(name, newName);
+    if (errorText !== null) return { index, errorText };
   }
   return null;
 }

@@ -25,7 +25,7 @@ export function clientCapacity(): number {
 }
 
 /** Maximum number of simultaneous connections. `clients`: their number now. */
-export function mostClients(clients: number, shards: number): number {
+export function maxClients(clients: number, shards: number): number {
   const limit = openFileLimit();
   if (limit === Number.POSITIVE_INFINITY) return MAX_CLIENT_RECORDS - RESERVED;
   const own = readdirSync('/proc/self/fd').length - clients;

@@ -22,9 +22,9 @@ export function loadUsers(settings: SettingsStore, users: Users): string | null 
   if (settings.text('aclfile') !== '') return lines.length > 0 ? TWO_SOURCES : loadAclFile(settings, users);
   setDefaultPassword(users, settings.text('requirepass'));
   for (const [name, ...rules] of lines) {
-    const problem = users.set(name, ['reset', ...rules], true);
-    if (problem !== null)
-      return `Error loading ACL rule '${problem.rule ?? ''}' for the user named '${name}': ${problem.message}`;
+    const errorText = users.set(name, ['reset', ...rules], true);
+    if (errorText !== null)
+      return `Error loading ACL rule '${errorText.rule ?? ''}' for the user named '${name}': ${errorText.message}`;
   }
   return null;
 }

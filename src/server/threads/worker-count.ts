@@ -6,13 +6,13 @@ const CORES = availableParallelism();
 
 /** Latches know 63 threads, and three of them are not workers. */
 const WORKER_LIMIT = 60;
-const LEAST_ROOM = 8;
+const MIN_ROOM = 8;
 
 /** The workers for which shared memory has room. Both parameters are the settings at the start. */
-export function mostWorkers(maxWorkers: number, workers: number): number {
-  return Math.max(workers, maxWorkers || Math.min(Math.max(LEAST_ROOM, CORES), WORKER_LIMIT));
+export function maxWorkers(setting: number, workers: number): number {
+  return Math.max(workers, setting || Math.min(Math.max(MIN_ROOM, CORES), WORKER_LIMIT));
 }
 
-export function wantedWorkers(workers: number, most: number): number {
-  return workers || Math.min(CORES, most);
+export function wantedWorkers(workers: number, max: number): number {
+  return workers || Math.min(CORES, max);
 }

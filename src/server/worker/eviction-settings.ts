@@ -22,11 +22,11 @@ export function readEvictionSettings(
   evictor.setPolicy(evictionPolicy(settings.text('maxmemory-policy')));
   evictor.evictsOnReplica = !settings.flag('replica-ignore-maxmemory');
   evictor.samples = settings.number('maxmemory-samples');
-  evictor.patienceMs = patienceOf(settings.number('maxmemory-eviction-tenacity'));
+  evictor.timeoutMs = timeoutOf(settings.number('maxmemory-eviction-tenacity'));
 }
 
 /** Milliseconds, as in Redis: 0.5 by default, no limit at 100. */
-function patienceOf(tenacity: number): number {
+function timeoutOf(tenacity: number): number {
   if (tenacity <= LINEAR_TENACITY) return 0.05 * tenacity;
   return tenacity < 100 ? 0.5 * 1.15 ** (tenacity - LINEAR_TENACITY) : Number.POSITIVE_INFINITY;
 }

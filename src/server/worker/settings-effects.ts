@@ -13,12 +13,12 @@ import { TLS_MATERIAL } from '../net/tls-material.ts';
 import { TLS_REFUSED, type TlsStore, updateTls } from '../net/tls-store.ts';
 import { placeOf } from '../persistence/data-directory.ts';
 import { lockDataSet, unlockDataSet, WORK, workUnderWay } from '../persistence/data-set-lock.ts';
-import { claimOnce } from '../persistence/folder-claim.ts';
+import { claimOnce } from '../persistence/directory-claim.ts';
 import { turnJournalOff, turnJournalOn, wantedPolicies } from '../persistence/journal-switch.ts';
 import { switchMemoryRules } from '../persistence/memory-rule-switch.ts';
 import { switchRules } from '../persistence/rule-switch.ts';
 import { underAllLatches } from '../threads/all-latches.ts';
-import { mostClients } from '../threads/open-files.ts';
+import { maxClients } from '../threads/open-files.ts';
 import { setDefaultPassword } from '../threads/user-settings.ts';
 import { wantedWorkers } from '../threads/worker-count.ts';
 import type { WorkerPart } from './worker-part.ts';
@@ -34,7 +34,7 @@ export interface SettingsTargets {
   users: Users;
   settings: SettingsStore;
   access: ShardAccess;
-  mostWorkers: number;
+  maxWorkers: number;
   journal: JournalControl;
   journalMemory: JournalMemory;
   /** Words of SAVE. */
@@ -87,8 +87,8 @@ const EFFECTS: Readonly<Record<string, (targets: SettingsTargets) => string | nu
 /** Applies changed settings. Returns null, or the first problem. */
 export function applySettings(names: readonly string[], targets: SettingsTargets): string | null {
   for (const name of names) {
-    const problem = EFFECTS[name]?.(targets) ?? null;
-    if (problem !== null) return problem;
+    const errorText = EFFECTS[name]?.(targets) ?? null;
+    if (errorText !== null) return errorText;
     for (const { onSetting } of targets.featureParts) {
       const error = onSetting?.[name as SettingName]?.() ?? null;
       if (error !== null) return error;
@@ -105,27 +105,27 @@ function listen(targets: SettingsTargets): null {
 function configureTls({ settings, tls, log }: SettingsTargets): string | null {
   // without a port, nothing uses it yet
   if (settings.number('tls-port') === 0) return null;
-  const problem = updateTls(settings, tls);
-  if (problem === null) return null;
-  log(problem);
+  const errorText = updateTls(settings, tls);
+  if (errorText === null) return null;
+  log(errorText);
   return TLS_REFUSED;
 }
 
 function checkClients({ settings, journal, clients }: SettingsTargets): string | null {
-  const most = mostClients(clients(), journal.shards);
-  if (settings.number('maxclients') <= most) return null;
-  return `The operating system is not able to handle the specified number of clients, try with ${most}`;
+  const max = maxClients(clients(), journal.shards);
+  if (settings.number('maxclients') <= max) return null;
+  return `The operating system is not able to handle the specified number of clients, try with ${max}`;
 }
 
 /** The acceptor starts and ends the threads (pool/worker-pool.ts). */
-function checkWorkers({ settings, access, journal, clients, mostWorkers }: SettingsTargets): string | null {
-  const wanted = wantedWorkers(settings.number('workers'), mostWorkers);
-  if (wanted > mostWorkers) return `this server was started with max-workers ${mostWorkers}`;
+function checkWorkers({ settings, access, journal, clients, maxWorkers }: SettingsTargets): string | null {
+  const wanted = wantedWorkers(settings.number('workers'), maxWorkers);
+  if (wanted > maxWorkers) return `this server was started with max-workers ${maxWorkers}`;
   const added = wanted - access.owners.running().filter((worker) => worker < wanted).length;
   if (added === 0) return null;
-  const most = mostClients(clients(), journal.shards) - added * FILES_PER_WORKER;
-  if (settings.number('maxclients') <= most) return null;
-  return `more threads need more open files than the system allows, try with maxclients ${Math.max(most, 1)}`;
+  const max = maxClients(clients(), journal.shards) - added * FILES_PER_WORKER;
+  if (settings.number('maxclients') <= max) return null;
+  return `more threads need more open files than the system allows, try with maxclients ${Math.max(max, 1)}`;
 }
 
 /** Changes when journals are synced, not which shards have one. */

@@ -7,7 +7,7 @@ import type { ClientRecords } from '../../engine/stats/client-records.ts';
 import { COUNTER } from '../../engine/stats/server-counters.ts';
 import type { Args } from '../../resp/args.ts';
 import { Connection, type ConnectionThread } from '../net/connection.ts';
-import { type CommandConnection, LocalSocket, type ReplyTaker } from '../net/local-socket.ts';
+import { type CommandConnection, LocalSocket, type ReplySink } from '../net/local-socket.ts';
 import { packSession, unpackSession } from '../net/packed-session.ts';
 import { refuseTooMany } from '../net/refused-connections.ts';
 import {
@@ -67,10 +67,10 @@ export class WorkerClients {
   }
 
   /** For the HTTP port, which keeps `socket` and runs commands for it. Null: there are too many clients. */
-  open(socket: Socket, taker: ReplyTaker): CommandConnection | null {
+  open(socket: Socket, sink: ReplySink): CommandConnection | null {
     const session = this.newSession(socket, '');
     if (session === null) return null;
-    const local = new LocalSocket(taker);
+    const local = new LocalSocket(sink);
     const connection = this.connect(local, session);
     return {
       session,

@@ -131,7 +131,7 @@ export class WorkerControl implements ServerControl {
       settings,
       access,
       journal: new JournalControl(start.journal),
-      mostWorkers: start.shared.mostWorkers,
+      maxWorkers: start.shared.maxWorkers,
       journalMemory: start.journal,
       saves: new Float64Array(start.saves),
       clients: () => new ClientRecords(start.clients, -1).count(),

@@ -128,7 +128,7 @@ export class WorkerThread implements ConnectionThread {
     this.rings = new RingEnds(worker, access, start.rings);
     const settings = (this.settings = new SettingsStore(start.settings));
     const commands = (this.commands = commandsNamedBy(allCommands, settings.text('rename-command')));
-    this.allCounters = new Counters(start.counters, COUNTER_NAMES, shared.mostWorkers + 1);
+    this.allCounters = new Counters(start.counters, COUNTER_NAMES, shared.maxWorkers + 1);
     this.counters = this.allCounters.own(worker);
     this.latency = new LatencyMonitor(new LatencyEvents(start.latencyEvents), host.clock);
     const durability = (this.durability = new WorkerDurability(start.journal, access, thread, (ms) =>
@@ -255,7 +255,7 @@ export class WorkerThread implements ConnectionThread {
     return new PushHub({
       memory: start.pubsub,
       worker: start.worker,
-      workers: start.shared.mostWorkers,
+      workers: start.shared.maxWorkers,
       hashKey: start.shared.hashKey,
       ringWorker: (worker) => (worker === start.worker ? this.deliverSoon() : access.ringWorker(worker)),
       isOpen: (record, id) => {

@@ -8,7 +8,7 @@ import type { StreamMark } from './stream-marks.ts';
 /** Bytes that are copied out of the stream at once, unless a record is longer. */
 const WINDOW_BYTES = 64 * 1024;
 /** A reply cannot be much longer. */
-const MOST_TRANSACTION_BYTES = 2 ** 30;
+const MAX_TRANSACTION_BYTES = 2 ** 30;
 const NO_BYTES = Buffer.alloc(0);
 
 /** What `next` has found. A `control` record is SELECT, MULTI or EXEC. */
@@ -57,7 +57,7 @@ export class FeedRecords {
     const copied = this.window.length - this.at;
     const needed = copied === 0 ? 1 : Math.max(this.reader.needBytes, copied + 1);
     const left = this.end - this.offset;
-    const allowed = this.transactionStart + MOST_TRANSACTION_BYTES - this.offset;
+    const allowed = this.transactionStart + MAX_TRANSACTION_BYTES - this.offset;
     if (needed > left) return 'end';
     if (needed > allowed) return 'too large';
     this.reader.forget();

@@ -14,7 +14,7 @@ const READ_OFFSET = 3;
 const SYNC_TOTAL = 4;
 const SYNC_READ = 5;
 
-export interface LinkFigures {
+export interface LinkStats {
   /** Monotonic ms: when the link was lost (0: it was never up), and when the master sent something last. */
   downMs: number;
   inputMs: number;
@@ -81,7 +81,7 @@ export class LinkState {
     this.f64[SYNC_TOTAL] = total;
   }
 
-  figures(): LinkFigures {
+  stats(): LinkStats {
     const { f64 } = this;
     return {
       downMs: f64[DOWN_MS],

@@ -28,7 +28,7 @@ export function defaultReplicaOptions(): ReplicaOptions {
 }
 
 /** Where a replica wants to continue (PSYNC): it has the history `id` up to `position`. */
-export interface SyncWish {
+export interface SyncRequest {
   readonly id: string;
   readonly position: number;
 }

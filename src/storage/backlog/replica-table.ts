@@ -6,12 +6,12 @@
  */
 
 import { bufferOf } from '../../../native-free-shm/shared-bytes.ts';
-import { MOST_REPLICAS, REPLICA_WORDS, type ReplicationMemory, StreamWords } from './replication-memory.ts';
+import { MAX_REPLICAS, REPLICA_WORDS, type ReplicationMemory, StreamWords } from './replication-memory.ts';
 
 /** In the order in which a replica passes through them. */
 export const REPLICA_STATE = { free: 0, waiting: 1, loading: 2, online: 3 } as const;
 /** Longest address that a replica may announce. */
-export const MOST_ADDRESS_BYTES = 255;
+export const MAX_ADDRESS_BYTES = 255;
 
 /** As INFO names them. */
 const STATE_NAMES = ['', 'wait_bgsave', 'send_bulk', 'online'];
@@ -35,7 +35,7 @@ export interface ReplicaPlace {
   readonly client: number;
 }
 
-export interface ReplicaFigures extends ReplicaPlace {
+export interface ReplicaStats extends ReplicaPlace {
   /** Where it listens. */
   ip: string;
   port: number;
@@ -77,12 +77,12 @@ export class ReplicaTable {
   claim(client: number, ip: string, port: number, nowMs: number): number {
     const { i32, f64 } = this.words;
     let place = 0;
-    while (this.stateOf(place) !== REPLICA_STATE.free) if (++place === MOST_REPLICAS) return -1;
+    while (this.stateOf(place) !== REPLICA_STATE.free) if (++place === MAX_REPLICAS) return -1;
     const at = this.wordAt(place);
     const first = this.doubleAt(place);
     i32[at + PORT] = port;
     i32[at + STOPPED] = 0;
-    i32[at + ADDRESS_LENGTH] = this.bytes.write(ip, (at + ADDRESS) * 4, MOST_ADDRESS_BYTES, 'latin1');
+    i32[at + ADDRESS_LENGTH] = this.bytes.write(ip, (at + ADDRESS) * 4, MAX_ADDRESS_BYTES, 'latin1');
     f64[first + CLIENT] = client;
     f64[first + CURSOR] = Number.POSITIVE_INFINITY;
     f64[first + ACKED] = f64[first + SYNCED] = -1;
@@ -108,10 +108,10 @@ export class ReplicaTable {
   setCursor(place: number, position: number): void {
     const { i32, f64, slowest } = this.words;
     f64[this.doubleAt(place) + CURSOR] = position;
-    let least = Number.POSITIVE_INFINITY;
-    for (let other = 0; other < MOST_REPLICAS; other++)
-      if (i32[this.wordAt(other) + STATE] !== REPLICA_STATE.free) least = Math.min(least, this.cursor(other));
-    f64[slowest] = least;
+    let min = Number.POSITIVE_INFINITY;
+    for (let other = 0; other < MAX_REPLICAS; other++)
+      if (i32[this.wordAt(other) + STATE] !== REPLICA_STATE.free) min = Math.min(min, this.cursor(other));
+    f64[slowest] = min;
   }
 
   /**
@@ -137,10 +137,10 @@ export class ReplicaTable {
     return before + 1;
   }
 
-  all(): ReplicaFigures[] {
+  all(): ReplicaStats[] {
     const { i32, f64 } = this.words;
-    const found: ReplicaFigures[] = [];
-    for (let place = 0; place < MOST_REPLICAS; place++) {
+    const found: ReplicaStats[] = [];
+    for (let place = 0; place < MAX_REPLICAS; place++) {
       const state = this.stateOf(place);
       if (state === REPLICA_STATE.free) continue;
       const at = this.wordAt(place);
@@ -165,16 +165,16 @@ export class ReplicaTable {
   countAcked(offset: number, isSynced = false): number {
     const word = isSynced ? SYNCED : ACKED;
     let count = 0;
-    for (let place = 0; place < MOST_REPLICAS; place++)
+    for (let place = 0; place < MAX_REPLICAS; place++)
       if (this.stateOf(place) === REPLICA_STATE.online && this.words.f64[this.doubleAt(place) + word] >= offset)
         count++;
     return count;
   }
 
-  /** Replicas that are online, apply the stream, and were heard within `mostLagSeconds`, counted in whole seconds as in Redis. */
-  countGood(mostLagSeconds: number, nowMs: number): number {
+  /** Replicas that are online, apply the stream, and were heard within `maxLagSeconds`, counted in whole seconds as in Redis. */
+  countGood(maxLagSeconds: number, nowMs: number): number {
     return this.all().filter(
-      (one) => one.isOnline && !one.hasStopped && Math.floor((nowMs - one.ackedMs) / 1000) <= mostLagSeconds,
+      (one) => one.isOnline && !one.hasStopped && Math.floor((nowMs - one.ackedMs) / 1000) <= maxLagSeconds,
     ).length;
   }
 }

@@ -16,10 +16,10 @@ import { createMarksMemory } from './stream-marks.ts';
 const BLOCK_BYTES = 256 * 1024;
 const SEGMENT_BYTES = 2 ** 30;
 /** All bytes that replicas may still need, and the changes of one operation. */
-const MOST_BYTES = 4 * SEGMENT_BYTES - BLOCK_BYTES;
+const MAX_BYTES = 4 * SEGMENT_BYTES - BLOCK_BYTES;
 
 export const ID_DIGITS = 40;
-export const MOST_REPLICAS = 64;
+export const MAX_REPLICAS = 64;
 export const REPLICA_WORDS = 80;
 
 /** The connection of a replica to its master. */
@@ -34,7 +34,7 @@ const IDS_BYTE = 128;
 const FEEDERS_BYTE = 256;
 const MASTER_DOUBLE = 64;
 const REPLICAS_BYTE = 640;
-const TABLE_BYTE = REPLICAS_BYTE + MOST_REPLICAS * REPLICA_WORDS * 4;
+const TABLE_BYTE = REPLICAS_BYTE + MAX_REPLICAS * REPLICA_WORDS * 4;
 
 export interface ReplicationMemory {
   control: SharedArrayBuffer;
@@ -50,9 +50,9 @@ export interface ReplicationMemory {
   workers: number;
 }
 
-/** `mostBytes`: address space for the stream. */
-export function createReplicationMemory(workers: number, id: string, mostBytes = MOST_BYTES): ReplicationMemory {
-  const blocks = Math.floor(Math.min(mostBytes, MOST_BYTES) / BLOCK_BYTES);
+/** `maxBytes`: address space for the stream. */
+export function createReplicationMemory(workers: number, id: string, maxBytes = MAX_BYTES): ReplicationMemory {
+  const blocks = Math.floor(Math.min(maxBytes, MAX_BYTES) / BLOCK_BYTES);
   const bytes = blocks * BLOCK_BYTES;
   const segments: SharedArrayBuffer[] = [];
   for (let at = 0; at < bytes; at += SEGMENT_BYTES) segments.push(sharedBytes(Math.min(SEGMENT_BYTES, bytes - at)));

@@ -425,14 +425,14 @@ export class StreamLog extends ChainAppender {
     return this.words.ids.toString('latin1', ID_DIGITS, ID_DIGITS * 2);
   }
 
-  figures(): { head: number; first: number; secondOffset: number } {
+  stats(): { head: number; first: number; secondOffset: number } {
     const { f64, head, secondOffset } = this.words;
     return this.locked(() => ({ head: f64[head], first: this.firstKept(), secondOffset: f64[secondOffset] }));
   }
 
   /** Bytes that are kept: as the backlog, and beyond it for slow replicas. */
   keptBytes(): { backlog: number; replicas: number } {
-    const { head, first } = this.figures();
+    const { head, first } = this.stats();
     const all = this.isOpen ? head - first : 0;
     const backlog = Math.min(all, Math.max(this.backlogBytes, this.marks.feedBytes));
     return { backlog, replicas: all - backlog };

@@ -27,14 +27,14 @@ export function formatFileLine({ shard, shards, start, salt }: FileLine): Buffer
   return Buffer.from(`${fields}${hex32(crc32(fields))}\r\n`, 'latin1');
 }
 
-export type FileLineOutcome = { line: FileLine; bytes: number } | { problem: string };
+export type FileLineOutcome = { line: FileLine; bytes: number } | { errorText: string };
 
 export function parseFileLine(bytes: Buffer): FileLineOutcome {
   const text = bytes.toString('latin1', 0, MAX_FILE_LINE_BYTES);
   const match = /^(#SKEIN-AOF (\d{1,9}) (\d{1,4}) (\d{1,4}) (\d{1,16}) ([0-9a-f]{8}) )([0-9a-f]{8})\r\n/.exec(text);
-  if (match === null) return { problem: 'it does not begin with the line of a journal file' };
-  if (hex32(crc32(match[1])) !== match[7]) return { problem: 'the checksum of its first line is wrong' };
-  if (Number(match[2]) !== FORMAT_VERSION) return { problem: `its format ${match[2]} is not known to this version` };
+  if (match === null) return { errorText: 'it does not begin with the line of a journal file' };
+  if (hex32(crc32(match[1])) !== match[7]) return { errorText: 'the checksum of its first line is wrong' };
+  if (Number(match[2]) !== FORMAT_VERSION) return { errorText: `its format ${match[2]} is not known to this version` };
   const line = {
     shard: Number(match[3]),
     shards: Number(match[4]),

@@ -1,5 +1,5 @@
 /**
- * The manifest of a shard's folder, in the syntax of Redis 7: names the files with the shard's data, in order.
+ * The manifest of a shard's directory, in the syntax of Redis 7: names the files with the shard's data, in order.
  *
  *   file appendonly.aof.1.base.aof seq 1 type b
  *   file appendonly.aof.2.incr.aof seq 2 type i
@@ -68,9 +68,9 @@ export function parseManifest(content: Buffer, ofRedis = false): ShardManifest {
   if (lines.pop() !== '') throw new Error('its last line has no end: Invalid AOF manifest file format');
   lines.forEach((line, index) => {
     if (line.startsWith('#')) return;
-    const problem =
+    const errorText =
       line.length > MAX_LINE_LENGTH ? 'The AOF manifest file contains too long line' : addLine(manifest, line);
-    if (problem !== '') throw new Error(`line ${index + 1}: ${problem}`);
+    if (errorText !== '') throw new Error(`line ${index + 1}: ${errorText}`);
   });
   if (manifest.increments.length === 0 && !ofRedis) throw new Error('it names no increment');
   return manifest;

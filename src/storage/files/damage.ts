@@ -1,26 +1,32 @@
-/** One file of a folder cannot be restored alone. */
-export const ADVICE_FOR_FOLDERS = 'Take the whole folder from a backup: its files belong together.';
+/** One file of a directory cannot be restored alone. */
+export const ADVICE_FOR_DIRECTORIES = 'Take the whole folder from a backup: its files belong together.';
 
 /** A file must not be loaded. `offset`: the first byte that cannot be read. */
 export class DamageError extends Error {
   readonly path: string;
   readonly offset: number;
-  readonly problem: string;
+  readonly errorText: string;
   /** What the operator can do: a sentence. */
   readonly advice: string;
-  constructor(path: string, offset: number, problem: string, advice = ADVICE_FOR_FOLDERS, verdict = 'is damaged') {
-    super(`${path} ${verdict} at byte ${offset}: ${problem}. ${advice}`);
+  constructor(
+    path: string,
+    offset: number,
+    errorText: string,
+    advice = ADVICE_FOR_DIRECTORIES,
+    verdict = 'is damaged',
+  ) {
+    super(`${path} ${verdict} at byte ${offset}: ${errorText}. ${advice}`);
     this.path = path;
     this.offset = offset;
-    this.problem = problem;
+    this.errorText = errorText;
     this.advice = advice;
   }
 }
 
 /** The file may be sound, but this version does not know its contents. */
 export class UnknownDataError extends DamageError {
-  constructor(path: string, offset: number, problem: string, advice: string) {
-    super(path, offset, problem, advice, 'cannot be loaded');
+  constructor(path: string, offset: number, errorText: string, advice: string) {
+    super(path, offset, errorText, advice, 'cannot be loaded');
   }
 }
 

@@ -1,6 +1,6 @@
 /**
- * The folder of a data set (`<dir>/<appenddirname>`): a manifest with the number of shards (rule "shards belong to the data set"), and a
- * folder for each shard, which a stock redis-server can load.
+ * The directory of a data set (`<dir>/<appenddirname>`): a manifest with the number of shards (rule "shards belong to the data set"), and a
+ * directory for each shard, which a stock redis-server can load.
  *
  *   skein.manifest                        format, number of shards, id                            replaced as a whole
  *   shard-0/appendonly.aof.manifest       names the files in order (aof-manifest.ts)              replaced as a whole
@@ -9,7 +9,7 @@
  *   skein.taken-over                      if there are files of a Redis server: which (redis-files.ts)
  *
  * Invariant 1: a manifest names a file only after the file's content and name are on stable storage.
- * Invariant 2: a data set appears as a whole. It is made under a working name and synced. Then it is renamed or, if the folder has other
+ * Invariant 2: a data set appears as a whole. It is made under a working name and synced. Then it is renamed or, if the directory has other
  *              files, moved into it piece by piece, skein.manifest last. A start completes an interrupted move. Remains of an interrupted
  *              creation are removed by the next one.
  */
@@ -33,9 +33,9 @@ import type { ShardFile } from './scan.ts';
 /** Where a data set is. */
 export interface Place {
   files: Files;
-  /** The existing parent folder (`dir`). */
+  /** The existing parent directory (`dir`). */
   parent: string;
-  folder: string;
+  directory: string;
   /** `appendfilename`: prefix of the file names. */
   prefix: string;
 }
@@ -52,21 +52,21 @@ export interface DataSet extends Sharding {
   id: string;
 }
 
-/** The folder cannot be used. The text says why. */
+/** The directory cannot be used. The text says why. */
 export class DataSetError extends Error {}
 
 export const TOP_MANIFEST = 'skein.manifest';
 /** The format of a manifest with a striped map. Versions that know only ranges refuse it. */
 const STRIPED_FORMAT = 2;
-/** Folder names of replaced data sets: one to keep, and one to remove. */
+/** Directory names of replaced data sets: one to keep, and one to remove. */
 const ASIDE = 'skein-old-';
 const GOING = 'skein-gone-';
 
-export function shardFolder(place: Place, shard: number): string {
-  return `${place.folder}/${shardFolderName(shard)}`;
+export function shardDirectory(place: Place, shard: number): string {
+  return `${place.directory}/${shardDirectoryName(shard)}`;
 }
 
-export function shardFolderName(shard: number): string {
+export function shardDirectoryName(shard: number): string {
   return `shard-${shard}`;
 }
 
@@ -90,7 +90,7 @@ export function parseTopManifest(path: string, content: Buffer): DataSet {
 
 /** Returns null if there is no complete data set. Throws DamageError and DataSetError. */
 export function readDataSet(place: Place): DataSet | null {
-  const path = `${place.folder}/${TOP_MANIFEST}`;
+  const path = `${place.directory}/${TOP_MANIFEST}`;
   adoptFinished(place);
   return place.files.exists(path) ? parseTopManifest(path, readWhole(place.files, path)) : null;
 }
@@ -98,7 +98,7 @@ export function readDataSet(place: Place): DataSet | null {
 /** Writes the state of a shard as records: calls `writer.journal.command…`, then `writer.next()`, for each. */
 export type StateSource = (shard: number, writer: BaseWriter) => void;
 
-/** Creates an empty data set. Throws DataSetError if there are folders of another. */
+/** Creates an empty data set. Throws DataSetError if there are directories of another. */
 export function createDataSet(place: Place, shards: number, isStriped = false): DataSet {
   refuseShards(place);
   return replaceDataSet(place, { shards, isStriped }, null);
@@ -106,7 +106,7 @@ export function createDataSet(place: Place, shards: number, isStriped = false): 
 
 /**
  * Creates a data set, empty or with the state from `source` as its bases, and replaces an existing one. A crash leaves the old one or the
- * new one. Other files in the folder stay. `starts`: position of the first record by shard, if journals were open before; else 0.
+ * new one. Other files in the directory stay. `starts`: position of the first record by shard, if journals were open before; else 0.
  */
 export function replaceDataSet(
   place: Place,
@@ -138,49 +138,50 @@ export function finishReplacing(
 }
 
 /** Was a complete data set not moved to its place yet? Only the next start may complete the move. */
-export function isHalfPlaced({ files, folder }: Place): boolean {
-  return files.exists(`${folder}.making/${TOP_MANIFEST}`) && !files.exists(`${folder}/${TOP_MANIFEST}`);
+export function isHalfPlaced({ files, directory }: Place): boolean {
+  return files.exists(`${directory}.making/${TOP_MANIFEST}`) && !files.exists(`${directory}/${TOP_MANIFEST}`);
 }
 
 /** Removes remains of replaced data sets. Called only when a complete one is in place. */
-export function sweepReplaced({ files, folder }: Place): void {
-  for (const name of files.list(folder)) if (name.startsWith(GOING)) removeFolderQuietly(files, `${folder}/${name}`);
+export function sweepReplaced({ files, directory }: Place): void {
+  for (const name of files.list(directory))
+    if (name.startsWith(GOING)) removeDirectoryQuietly(files, `${directory}/${name}`);
 }
 
 /** Removes an incomplete data set, because a full disk may need the space. */
-export function dropUnfinished({ files, folder }: Place): void {
+export function dropUnfinished({ files, directory }: Place): void {
   // a complete one may have been moved in part: the next start goes on with it
-  if (!files.exists(`${folder}.making/${TOP_MANIFEST}`)) removeFolderQuietly(files, `${folder}.making`);
+  if (!files.exists(`${directory}.making/${TOP_MANIFEST}`)) removeDirectoryQuietly(files, `${directory}.making`);
 }
 
 /** Removes a data set, and a complete one that was not moved to its place. */
-export function removeDataSet({ files, folder }: Place): void {
-  for (const path of [folder, `${folder}.making`]) removeFolderQuietly(files, path);
+export function removeDataSet({ files, directory }: Place): void {
+  for (const path of [directory, `${directory}.making`]) removeDirectoryQuietly(files, path);
 }
 
-/** Removes a folder that is not used. If that fails, it does no harm. */
-export function removeFolderQuietly(files: Files, path: string): void {
+/** Removes a directory that is not used. If that fails, it does no harm. */
+export function removeDirectoryQuietly(files: Files, path: string): void {
   try {
-    files.removeFolder(path);
+    files.removeDirectory(path);
   } catch {
     // harmless
   }
 }
 
-/** Creates the empty folders of a data set under its working name. Returns the folder of each shard. */
-export function beginMaking({ files, folder }: Place, shards: number): string[] {
-  const making = `${folder}.making`;
-  files.removeFolder(making);
-  files.makeFolder(making);
+/** Creates the empty directories of a data set under its working name. Returns the directory of each shard. */
+export function beginMaking({ files, directory }: Place, shards: number): string[] {
+  const making = `${directory}.making`;
+  files.removeDirectory(making);
+  files.makeDirectory(making);
   return Array.from({ length: shards }, (_, shard) => {
-    const path = `${making}/${shardFolderName(shard)}`;
-    files.makeFolder(path);
+    const path = `${making}/${shardDirectoryName(shard)}`;
+    files.makeDirectory(path);
     return path;
   });
 }
 
 /**
- * Completes the data set of `beginMaking` and moves it to its place. `bases`: by shard, in its folders and on stable storage. Returns
+ * Completes the data set of `beginMaking` and moves it to its place. `bases`: by shard, in its directories and on stable storage. Returns
  * where the previous data set is now (`aside`).
  */
 export function finishMaking(
@@ -190,11 +191,11 @@ export function finishMaking(
   starts: readonly number[] = [],
   asideName = ASIDE,
 ): { dataSet: DataSet; aside: string | null } {
-  const { files, folder, prefix } = place;
-  const making = `${folder}.making`;
+  const { files, directory, prefix } = place;
+  const making = `${directory}.making`;
   for (let shard = 0; shard < shards; shard++) {
-    const shardPath = `${making}/${shardFolderName(shard)}`;
-    const order = { files, folder: shardPath, prefix, sequence: 1, shard, shards, start: starts[shard] ?? 0 };
+    const shardPath = `${making}/${shardDirectoryName(shard)}`;
+    const order = { files, directory: shardPath, prefix, sequence: 1, shard, shards, start: starts[shard] ?? 0 };
     const increment = createIncrement(order);
     files.close(increment.fd);
     const manifest = formatManifest({ base: bases[shard] ?? null, increments: [increment.file] });
@@ -207,11 +208,11 @@ export function finishMaking(
   return { dataSet, aside: takePlace(place, asideName) };
 }
 
-function writeBases({ files, folder, prefix }: Place, shards: number, source: StateSource): ManifestFile[] {
+function writeBases({ files, directory, prefix }: Place, shards: number, source: StateSource): ManifestFile[] {
   const room = baseRoom();
   return Array.from({ length: shards }, (_, shard) => {
-    const shardPath = `${folder}.making/${shardFolderName(shard)}`;
-    const writer = new BaseWriter({ files, folder: shardPath, prefix, sequence: 1, shard, shards, start: 0 }, room);
+    const shardPath = `${directory}.making/${shardDirectoryName(shard)}`;
+    const writer = new BaseWriter({ files, directory: shardPath, prefix, sequence: 1, shard, shards, start: 0 }, room);
     try {
       source(shard, writer);
       return writer.finish();
@@ -223,86 +224,88 @@ function writeBases({ files, folder, prefix }: Place, shards: number, source: St
 }
 
 /**
- * Moves a complete data set from its working name to its place. Moves an existing one into a folder of its own and returns that. After a
+ * Moves a complete data set from its working name to its place. Moves an existing one into a directory of its own and returns that. After a
  * crash at any step `adoptFinished` starts again and finds what is left to move.
  */
 function takePlace(place: Place, asideName = ASIDE): string | null {
-  const { files, folder, parent } = place;
-  const making = `${folder}.making`;
-  if (!files.exists(folder) || files.list(folder).length === 0) {
-    files.rename(making, folder);
-    files.syncFolder(parent);
+  const { files, directory, parent } = place;
+  const making = `${directory}.making`;
+  if (!files.exists(directory) || files.list(directory).length === 0) {
+    files.rename(making, directory);
+    files.syncDirectory(parent);
     return null;
   }
   const { shards } = parseTopManifest(making, readWhole(files, `${making}/${TOP_MANIFEST}`));
   const incoming = new Set(files.list(making));
-  const aside = `${folder}/${asideName}${randomHex(4)}`;
-  const present = files.list(folder);
+  const aside = `${directory}/${asideName}${randomHex(4)}`;
+  const present = files.list(directory);
   const old = present.filter((name) => {
     if (name === TOP_MANIFEST) return true;
     if (name === TAKEN_OVER) return incoming.has(name) || present.includes(TOP_MANIFEST);
-    // a shard folder is old if the new data set still has one of that name to move, or has fewer shards; else it was moved here
+    // a shard directory is old if the new data set still has one of that name to move, or has fewer shards; else it was moved here
     const index = /^shard-(\d+)$/.exec(name)?.[1];
     return index !== undefined && (incoming.has(name) || Number(index) >= shards);
   });
   if (old.includes(TOP_MANIFEST)) old.unshift(...old.splice(old.indexOf(TOP_MANIFEST), 1));
-  if (old.length > 0) files.makeFolder(aside);
-  for (const name of old) files.rename(`${folder}/${name}`, `${aside}/${name}`);
-  files.syncFolder(folder);
+  if (old.length > 0) files.makeDirectory(aside);
+  for (const name of old) files.rename(`${directory}/${name}`, `${aside}/${name}`);
+  files.syncDirectory(directory);
   const names = [...incoming].filter((name) => name !== TOP_MANIFEST && !name.startsWith('temp-'));
-  for (const name of names) files.rename(`${making}/${name}`, `${folder}/${name}`);
-  files.syncFolder(folder);
-  files.rename(`${making}/${TOP_MANIFEST}`, `${folder}/${TOP_MANIFEST}`);
-  files.syncFolder(folder);
-  files.removeFolder(making);
-  files.syncFolder(parent);
+  for (const name of names) files.rename(`${making}/${name}`, `${directory}/${name}`);
+  files.syncDirectory(directory);
+  files.rename(`${making}/${TOP_MANIFEST}`, `${directory}/${TOP_MANIFEST}`);
+  files.syncDirectory(directory);
+  files.removeDirectory(making);
+  files.syncDirectory(parent);
   return old.length > 0 ? aside : null;
 }
 
 /** Completes the move of a complete data set that a crash interrupted. */
 function adoptFinished(place: Place): void {
-  const { files, folder } = place;
+  const { files, directory } = place;
   if (!isHalfPlaced(place)) return;
   // if the old one was being moved away for removal, all of it goes there
-  takePlace(place, files.list(folder).some((name) => name.startsWith(GOING)) ? GOING : ASIDE);
+  takePlace(place, files.list(directory).some((name) => name.startsWith(GOING)) ? GOING : ASIDE);
 }
 
-/** Throws if there are shard folders without skein.manifest: it was removed, or they belong to something else. */
-function refuseShards({ files, folder }: Place): void {
-  const found = files.list(folder).find((name) => /^shard-\d+$/.test(name));
+/** Throws if there are shard directories without skein.manifest: it was removed, or they belong to something else. */
+function refuseShards({ files, directory }: Place): void {
+  const found = files.list(directory).find((name) => /^shard-\d+$/.test(name));
   if (found !== undefined)
-    throw new DataSetError(`${folder}/${found} exists, but ${folder}/${TOP_MANIFEST} is missing; nothing was changed`);
+    throw new DataSetError(
+      `${directory}/${found} exists, but ${directory}/${TOP_MANIFEST} is missing; nothing was changed`,
+    );
 }
 
 /**
- * Removes what rewrites left in a shard's folder: temporary files, and journal files that its manifest does not name. First syncs the
- * folder, so that a power loss cannot bring an older manifest back.
+ * Removes what rewrites left in a shard's directory: temporary files, and journal files that its manifest does not name. First syncs the
+ * directory, so that a power loss cannot bring an older manifest back.
  */
 export function sweepShard(place: Place, shard: number): void {
   const { files, prefix } = place;
-  const folder = shardFolder(place, shard);
+  const directory = shardDirectory(place, shard);
   const { base, increments } = readShardManifest(place, shard);
   const named = new Set([base, ...increments].map((file) => file?.name));
   const isLeft = (name: string): boolean =>
     !named.has(name) && (isJournalFile(prefix, name) || name.startsWith('temp-'));
-  const left = files.list(folder).filter(isLeft);
+  const left = files.list(directory).filter(isLeft);
   if (left.length === 0) return;
-  files.syncFolder(folder);
-  for (const name of left) removeQuietly(files, `${folder}/${name}`);
+  files.syncDirectory(directory);
+  for (const name of left) removeQuietly(files, `${directory}/${name}`);
 }
 
 /** Throws DamageError and system errors. */
 export function readShardManifest(place: Place, shard: number): ShardManifest {
-  const path = `${shardFolder(place, shard)}/${manifestFileName(place.prefix)}`;
+  const path = `${shardDirectory(place, shard)}/${manifestFileName(place.prefix)}`;
   if (!place.files.exists(path)) throw new DamageError(path, 0, 'it is missing');
   return readManifest(place.files, path);
 }
 
 /** The files of a shard in loading order. */
 export function shardFiles(place: Place, shard: number, manifest: ShardManifest): ShardFile[] {
-  const folder = shardFolder(place, shard);
-  const files = manifest.increments.map(({ name }) => ({ path: `${folder}/${name}`, isBase: false }));
-  if (manifest.base !== null) files.unshift({ path: `${folder}/${manifest.base.name}`, isBase: true });
+  const directory = shardDirectory(place, shard);
+  const files = manifest.increments.map(({ name }) => ({ path: `${directory}/${name}`, isBase: false }));
+  if (manifest.base !== null) files.unshift({ path: `${directory}/${manifest.base.name}`, isBase: true });
   for (const { path } of files)
     if (!place.files.exists(path)) throw new DamageError(path, 0, 'the manifest names it, but it is missing');
   return files;

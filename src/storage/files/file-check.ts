@@ -6,8 +6,8 @@ import { basename, dirname } from 'node:path';
 import { type Files, OPEN, readFully, readWhole } from '../../env/files.ts';
 import { MAX_FILE_LINE_BYTES, parseFileLine } from './aof-lines.ts';
 import { parseManifest } from './aof-manifest.ts';
-import { ADVICE_FOR_FOLDERS, DamageError } from './damage.ts';
-import { parseTopManifest, shardFolderName, TOP_MANIFEST } from './data-set.ts';
+import { ADVICE_FOR_DIRECTORIES, DamageError } from './damage.ts';
+import { parseTopManifest, shardDirectoryName, TOP_MANIFEST } from './data-set.ts';
 import { isRdbFile } from './rdb-file-reader.ts';
 import { surveyRdb, type ValueValidator } from './rdb-survey.ts';
 import { type RecordValidator, sizeOf, surveyRecords } from './record-survey.ts';
@@ -20,7 +20,7 @@ export interface CheckedFile {
   /** Kind and contents of the file, for people. */
   lines: string[];
   /** '' if the file is valid. */
-  problem: string;
+  errorText: string;
   /** What can be done: a sentence, or ''. */
   advice: string;
   /** Cut to this size the file would be valid; -1: it cannot be cut. */
@@ -41,19 +41,19 @@ export function checkFile(files: Files, path: string, validators: RecordValidato
 }
 
 function whole(path: string, lines: string[]): CheckedFile {
-  return { path, lines, problem: '', advice: '', cutTo: -1 };
+  return { path, lines, errorText: '', advice: '', cutTo: -1 };
 }
 
-function incomplete(path: string, lines: string[], problem: string): CheckedFile {
-  return { path, lines, problem, advice: ADVICE_FOR_FOLDERS, cutTo: -1 };
+function incomplete(path: string, lines: string[], errorText: string): CheckedFile {
+  return { path, lines, errorText, advice: ADVICE_FOR_DIRECTORIES, cutTo: -1 };
 }
 
 function torn(path: string, lines: string[], offset: number, bytes: number, mayBeCut: boolean): CheckedFile {
-  const problem = `byte ${offset}: ${bytes} bytes are a torn write`;
+  const errorText = `byte ${offset}: ${bytes} bytes are a torn write`;
   const advice = mayBeCut
     ? ''
     : `Only the last file may be torn. To go on without these bytes: skein check --fix ${path}`;
-  return { path, lines, problem, advice, cutTo: mayBeCut ? offset : -1 };
+  return { path, lines, errorText, advice, cutTo: mayBeCut ? offset : -1 };
 }
 
 /** Turns a DamageError into a result. */
@@ -62,7 +62,7 @@ function outcome(path: string, lines: string[], check: () => CheckedFile): Check
     return check();
   } catch (error) {
     if (!(error instanceof DamageError)) throw error;
-    return { path, lines, problem: `byte ${error.offset}: ${error.problem}`, advice: error.advice, cutTo: -1 };
+    return { path, lines, errorText: `byte ${error.offset}: ${error.errorText}`, advice: error.advice, cutTo: -1 };
   }
 }
 
@@ -75,10 +75,10 @@ function checkDataSet(files: Files, path: string, validators: RecordValidators):
   });
   const checked = [top];
   for (let shard = 0; shard < shards; shard++) {
-    const folder = `${dirname(path)}/${shardFolderName(shard)}`;
-    const manifest = files.list(folder).find((name) => name.endsWith('.manifest') && !name.startsWith('temp-'));
-    if (manifest !== undefined) checked.push(...checkManifest(files, `${folder}/${manifest}`, validators));
-    else checked.push(incomplete(folder, ['the folder of a shard'], 'it has no manifest'));
+    const directory = `${dirname(path)}/${shardDirectoryName(shard)}`;
+    const manifest = files.list(directory).find((name) => name.endsWith('.manifest') && !name.startsWith('temp-'));
+    if (manifest !== undefined) checked.push(...checkManifest(files, `${directory}/${manifest}`, validators));
+    else checked.push(incomplete(directory, ['the folder of a shard'], 'it has no manifest'));
   }
   return checked;
 }

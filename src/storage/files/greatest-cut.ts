@@ -2,7 +2,7 @@
  * Computes the cut for recovery: the latest position in each shard such that every transaction over several shards is kept or lost as a
  * whole (rule "consistent cut"). Pure.
  */
-import { ADVICE_FOR_FOLDERS } from './damage.ts';
+import { ADVICE_FOR_DIRECTORIES } from './damage.ts';
 import type { ScanResult } from './scan.ts';
 
 /** The data set must not be loaded, because the cut would drop durable data. */
@@ -37,12 +37,12 @@ export function checkSafe(scans: readonly ScanResult[], cut: readonly number[]):
     const { shard, safe } = scan;
     if (cut[shard] < safe)
       throw new LostDurableDataError(
-        `shard ${shard} would end at position ${cut[shard]}, but ${safe} was on stable storage: ${lastPath(scan)}. ${ADVICE_FOR_FOLDERS}`,
+        `shard ${shard} would end at position ${cut[shard]}, but ${safe} was on stable storage: ${lastPath(scan)}. ${ADVICE_FOR_DIRECTORIES}`,
       );
     scan.required.forEach((end, other) => {
       if (end > cut[other])
         throw new LostDurableDataError(
-          `shard ${other} ends at position ${cut[other]}, but a transaction on stable storage ends at ${end}: ${lastPath(scans[other])}. ${ADVICE_FOR_FOLDERS}`,
+          `shard ${other} ends at position ${cut[other]}, but a transaction on stable storage ends at ${end}: ${lastPath(scans[other])}. ${ADVICE_FOR_DIRECTORIES}`,
         );
     });
   }

@@ -14,7 +14,7 @@ import { baseFileName, incrementFileName, type ManifestFile } from './aof-manife
 /** Which file to create. `start`: position of its first record. */
 export interface FileOrder {
   files: Files;
-  folder: string;
+  directory: string;
   prefix: string;
   sequence: number;
   shard: number;
@@ -38,15 +38,15 @@ export function createIncrement(order: FileOrder): NewFile {
 /** Creates the empty file of an increment whose first position is not known yet. Only its name is synced. Returns the descriptor. */
 export function prepareIncrement({
   files,
-  folder,
+  directory,
   prefix,
   sequence,
 }: Omit<FileOrder, 'start' | 'shard' | 'shards'>): number {
-  const path = `${folder}/${incrementFileName(prefix, sequence)}`;
+  const path = `${directory}/${incrementFileName(prefix, sequence)}`;
   files.remove(path);
   const fd = files.open(path, OPEN.create);
   try {
-    files.syncFolder(folder);
+    files.syncDirectory(directory);
   } catch (error) {
     closeQuietly(files, fd);
     throw error;
@@ -66,16 +66,16 @@ export function beginIncrement(
   return { fd, salt, fileBytes: line.length };
 }
 
-function createFile({ files, folder, sequence, shard, shards, start }: FileOrder, name: string): NewFile {
+function createFile({ files, directory, sequence, shard, shards, start }: FileOrder, name: string): NewFile {
   const salt = random32();
   const line = formatFileLine({ shard, shards, start, salt });
   const fileBytes = line.length;
-  files.remove(`${folder}/${name}`);
-  const fd = files.open(`${folder}/${name}`, OPEN.create);
+  files.remove(`${directory}/${name}`);
+  const fd = files.open(`${directory}/${name}`, OPEN.create);
   try {
     writeAllParts(files, fd, [line], 0);
     files.syncData(fd);
-    files.syncFolder(folder);
+    files.syncDirectory(directory);
   } catch (error) {
     closeQuietly(files, fd);
     throw error;

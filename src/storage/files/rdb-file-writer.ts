@@ -27,13 +27,13 @@ export class RdbFileWriter implements RdbSink {
     this.bytes += bytes.length;
   }
 
-  /** Syncs the file and renames it to `finalPath`, which is in the same `folder`. */
-  finish(folder: string, finalPath: string): void {
+  /** Syncs the file and renames it to `finalPath`, which is in the same `directory`. */
+  finish(directory: string, finalPath: string): void {
     this.files.syncData(this.fd);
     this.isOpen = false;
     this.files.close(this.fd);
     this.files.rename(this.path, finalPath);
-    this.files.syncFolder(folder);
+    this.files.syncDirectory(directory);
   }
 
   /** Removes the unfinished file. */

@@ -92,8 +92,8 @@ export abstract class RdbInput extends RdbReader {
     return true;
   }
 
-  damage(problem: string): DamageError {
-    return new DamageError(this.path, this.offset, problem, ADVICE_FOR_DAMAGE);
+  damage(errorText: string): DamageError {
+    return new DamageError(this.path, this.offset, errorText, ADVICE_FOR_DAMAGE);
   }
 
   /** Adds path and offset to an error in the bytes. */

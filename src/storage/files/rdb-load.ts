@@ -202,10 +202,10 @@ class RdbLoad extends RdbWalk {
   }
 
   /**
-   * Reads up to `most` plain strings and integers, while they are complete in the reader's buffer. Returns their number. Does the same as
+   * Reads up to `max` plain strings and integers, while they are complete in the reader's buffer. Returns their number. Does the same as
    * `next` for each, but faster: no call is made for entries of other threads.
    */
-  private strings(most: number): number {
+  private strings(max: number): number {
     if (this.deadline !== NO_DEADLINE || this.idleSeconds >= 0 || this.frequency >= 0) return 0;
     const { reader, parts, batches, shardOfSlot, plan } = this;
     const { buf, end } = reader;
@@ -213,7 +213,7 @@ class RdbLoad extends RdbWalk {
     this.batchBuf = buf;
     let { pos } = reader;
     let count = 0;
-    for (; count < most && pos + MAX_HEAD_BYTES <= end; count++) {
+    for (; count < max && pos + MAX_HEAD_BYTES <= end; count++) {
       let at = pos;
       let deadline = NO_DEADLINE;
       if (buf[at] === RDB_OPCODE.expireTimeMs) {

@@ -10,14 +10,14 @@ import { NOT_YET, RdbInput, type SumShare } from './rdb-input.ts';
 const NAME = 'The snapshot of the master';
 const BUFFER_BYTES = 256 * 1024;
 /** Each thread holds a whole entry in its buffer. */
-const MOST_ENTRY_BYTES = 128 * 2 ** 20;
+const MAX_ENTRY_BYTES = 128 * 2 ** 20;
 /** In place of the unknown length. It limits the tables that a damaged number of keys can create. */
 const ASSUMED_BYTES = 96 * 2 ** 20;
 
 export class EntryTooLargeError extends DamageError {
   constructor(offset: number) {
-    const problem = `an entry has more than ${MOST_ENTRY_BYTES} bytes`;
-    super(NAME, offset, problem, 'The next attempt uses a file.', 'cannot be loaded from the socket');
+    const errorText = `an entry has more than ${MAX_ENTRY_BYTES} bytes`;
+    super(NAME, offset, errorText, 'The next attempt uses a file.', 'cannot be loaded from the socket');
   }
 }
 
@@ -78,9 +78,9 @@ export class RdbPipeReader extends RdbInput {
   /** Each attempt has twice the bytes, so a long entry is parsed only a few times. */
   private makeRoom(): void {
     const left = this.end - this.pos;
-    if (left >= MOST_ENTRY_BYTES) throw new EntryTooLargeError(this.offset);
+    if (left >= MAX_ENTRY_BYTES) throw new EntryTooLargeError(this.offset);
     this.isStarved = false;
-    this.wanted = Math.min(left * 2 + 1, MOST_ENTRY_BYTES);
+    this.wanted = Math.min(left * 2 + 1, MAX_ENTRY_BYTES);
     this.moveTo(this.wanted > this.buf.length ? Buffer.allocUnsafeSlow(this.wanted) : this.buf);
   }
 

@@ -20,9 +20,9 @@ export interface RecordsSurveyed {
 export type RecordValidator = (path: string, offset: number, args: Args) => void;
 
 /** Damage in an append-only file of Redis. */
-export function damagedRecords(path: string, offset: number, problem: string): DamageError {
+export function damagedRecords(path: string, offset: number, errorText: string): DamageError {
   const advice = `Use a backup, or cut off everything from this byte on: truncate -s ${offset} ${path}`;
-  return new DamageError(path, offset, `Bad file format reading the append only file: ${problem}`, advice);
+  return new DamageError(path, offset, `Bad file format reading the append only file: ${errorText}`, advice);
 }
 
 /** Reads the file from byte `from` on. Throws system errors. */
@@ -61,7 +61,7 @@ export function* surveyRecords(
     if (!(error instanceof DamageError)) throw error;
     surveyed.wholeTo = error.offset;
     if (error instanceof UnknownDataError) surveyed.damage = error;
-    else if (!(error instanceof TornRecordError)) surveyed.damage = damagedRecords(path, error.offset, error.problem);
+    else if (!(error instanceof TornRecordError)) surveyed.damage = damagedRecords(path, error.offset, error.errorText);
   }
   if (openedAt >= 0) surveyed.wholeTo = openedAt;
   return surveyed;

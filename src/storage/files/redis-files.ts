@@ -14,7 +14,7 @@ import { manifestFileName, readManifest } from './aof-manifest.ts';
 import { DamageError } from './damage.ts';
 import type { Place } from './data-set.ts';
 
-/** File in the data set's folder. */
+/** File in the data set's directory. */
 export const TAKEN_OVER = 'skein.taken-over';
 
 /** Size of the part at the end of a file whose checksum shows changes. */
@@ -37,7 +37,7 @@ export interface RedisData {
 
 /** The append-only files of a Redis server; null: there are none. Throws DamageError. */
 export function findRedisJournal(place: Place): RedisData | null {
-  const path = `${place.folder}/${manifestFileName(place.prefix)}`;
+  const path = `${place.directory}/${manifestFileName(place.prefix)}`;
   if (place.files.exists(path)) return { what: path, files: filesOf(place, path) };
   const single = `${place.parent}/${place.prefix}`;
   if (!place.files.exists(single)) return null;
@@ -62,19 +62,19 @@ function filesOf(place: Place, path: string): RedisFile[] {
 }
 
 /** An interrupted upgrade of Redis may have named the old single file in the manifest before moving it. */
-function locate({ files, folder, parent, prefix }: Place, name: string): string {
-  const inside = `${folder}/${name}`;
+function locate({ files, directory, parent, prefix }: Place, name: string): string {
+  const inside = `${directory}/${name}`;
   const outside = `${parent}/${prefix}`;
   return name === prefix && !files.exists(inside) && files.exists(outside) ? outside : inside;
 }
 
 /**
- * Contents of `skein.taken-over` for the Redis files in the data set's folder: size, checksum of the end and name of each. Empty if there
+ * Contents of `skein.taken-over` for the Redis files in the data set's directory: size, checksum of the end and name of each. Empty if there
  * are none. Moving or copying the files does not change it.
  */
 export function describeRedisFiles(place: Place): Buffer {
-  const { files, folder, prefix } = place;
-  const manifest = `${folder}/${manifestFileName(prefix)}`;
+  const { files, directory, prefix } = place;
+  const manifest = `${directory}/${manifestFileName(prefix)}`;
   if (!files.exists(manifest)) return Buffer.alloc(0);
   const names = [manifest, ...filesOf(place, manifest).map(({ path }) => path)];
   const lines = names.map((path) => `${describe(files, path)} ${path.slice(path.lastIndexOf('/') + 1)}\n`).join('');
@@ -100,6 +100,6 @@ function hex(value: number): string {
 export function knowsRedisFiles(place: Place): boolean {
   const now = describeRedisFiles(place);
   if (now.length === 0) return true;
-  const path = `${place.folder}/${TAKEN_OVER}`;
+  const path = `${place.directory}/${TAKEN_OVER}`;
   return place.files.exists(path) && readWhole(place.files, path).equals(now);
 }

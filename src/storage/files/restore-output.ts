@@ -9,7 +9,7 @@ import type { SnapshotOutput } from './snapshot-writer.ts';
 
 const PIECE_BYTES = 64 * 1024;
 /** A command must stay well below the 2 GiB that a server can parse. */
-const MOST_ENTRY_BYTES = 2 ** 30;
+const MAX_ENTRY_BYTES = 2 ** 30;
 
 export class EntryTooLarge extends Error {}
 
@@ -72,7 +72,7 @@ export class RestoreOutput implements SnapshotOutput {
 
   private keep(bytes: Buffer): void {
     this.pieceBytes += bytes.length;
-    if (this.pieceBytes > MOST_ENTRY_BYTES) throw new EntryTooLarge('a value is larger than 1 GiB');
+    if (this.pieceBytes > MAX_ENTRY_BYTES) throw new EntryTooLarge('a value is larger than 1 GiB');
     this.pieces.push(Buffer.from(bytes));
   }
 

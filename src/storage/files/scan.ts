@@ -189,7 +189,7 @@ class FileScan {
       return;
     }
     const outcome = parseFileLine(this.window.view(0, MAX_FILE_LINE_BYTES));
-    if ('problem' in outcome) throw this.damage(outcome.problem);
+    if ('errorText' in outcome) throw this.damage(outcome.errorText);
     const { line, bytes } = outcome;
     if (line.shard !== result.shard || line.shards !== shards)
       throw this.damage(
@@ -211,16 +211,16 @@ class FileScan {
   /** Checks the batch at `offset`. Returns false at a torn tail. */
   private batch(): boolean {
     const header = parseHeader(this.window.view(this.offset, MAX_HEADER_BYTES), 0, MAX_HEADER_BYTES);
-    const problem = this.problemOf(header);
-    if (problem !== '') {
+    const errorText = this.errorOf(header);
+    if (errorText !== '') {
       if (this.isTornTail()) return false;
-      throw this.damage(problem);
+      throw this.damage(errorText);
     }
     this.take(header!);
     return true;
   }
 
-  private problemOf(header: BatchHeader | null): string {
+  private errorOf(header: BatchHeader | null): string {
     if (header === null) return 'there is no batch header';
     if (header.shard !== this.result.shard) return `a batch of shard ${header.shard}`;
     if (header.end - header.bytes !== this.position)
@@ -319,7 +319,7 @@ class FileScan {
     return false;
   }
 
-  private damage(problem: string): DamageError {
-    return new DamageError(this.file.path, this.offset, problem);
+  private damage(errorText: string): DamageError {
+    return new DamageError(this.file.path, this.offset, errorText);
   }
 }

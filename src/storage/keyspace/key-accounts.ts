@@ -14,11 +14,11 @@
 import type { Arena } from '../../../native-free-shm/arena.ts';
 
 /** How many rules there can be. */
-export const MOST_RULES = 30;
+export const MAX_RULES = 30;
 export const NO_KEY = 0;
 const WITHOUT_RULE = 1;
 export const FIRST_RULE = 2;
-export const ACCOUNTS_BYTES = (FIRST_RULE + MOST_RULES) * 8;
+export const ACCOUNTS_BYTES = (FIRST_RULE + MAX_RULES) * 8;
 
 export interface KeyRules {
   /** Some rule applies to a database. */

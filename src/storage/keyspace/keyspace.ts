@@ -378,9 +378,9 @@ export class Keyspace extends EntryBlocks {
     return root === 0 ? 0 : this.table.randomEntry(root, random32);
   }
 
-  /** Fills `into` with up to `most` entries, see HashTable.sampleEntries. The database must not be empty. */
-  sampleEntries(db: number, random: number, into: Int32Array, most: number): number {
-    return this.table.sampleEntries(this.roots[db], random, into, most);
+  /** Fills `into` with up to `max` entries, see HashTable.sampleEntries. The database must not be empty. */
+  sampleEntries(db: number, random: number, into: Int32Array, max: number): number {
+    return this.table.sampleEntries(this.roots[db], random, into, max);
   }
 
   /** Exchanges two databases. */

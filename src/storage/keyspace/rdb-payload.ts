@@ -48,13 +48,13 @@ export function payloadOf(
 }
 
 /** Is bytes[start, end) a payload of a known version, with the right checksum? */
-export function isPayload(bytes: Buffer, start: number, end: number, leastBodyBytes = 1): boolean {
-  return hasPayloadForm(bytes, start, end, leastBodyBytes) && isWholePayload(bytes, start, end);
+export function isPayload(bytes: Buffer, start: number, end: number, minBodyBytes = 1): boolean {
+  return hasPayloadForm(bytes, start, end, minBodyBytes) && isWholePayload(bytes, start, end);
 }
 
 /** Is bytes[start, end) long enough for a payload, and of a known version? */
-export function hasPayloadForm(bytes: Buffer, start: number, end: number, leastBodyBytes = 1): boolean {
-  if (end - start < PAYLOAD_TAIL_BYTES + leastBodyBytes) return false;
+export function hasPayloadForm(bytes: Buffer, start: number, end: number, minBodyBytes = 1): boolean {
+  if (end - start < PAYLOAD_TAIL_BYTES + minBodyBytes) return false;
   const version = payloadVersion(bytes, end);
   return isKnownRdbVersion(version, isValkeyVersion(version));
 }

@@ -190,11 +190,11 @@ class StreamRead {
     const { streams } = this.ks.values;
     const { producers } = streams;
     const duration = from.length();
-    const mostIds = from.length();
-    if (duration > MAX_IDMP_DURATION_S || mostIds > MAX_IDMP_IDS)
+    const maxIds = from.length();
+    if (duration > MAX_IDMP_DURATION_S || maxIds > MAX_IDMP_IDS)
       throw new DamagedRdbError('invalid settings of producers');
     this.room(producers.creationBytes());
-    const own = producers.create(duration, mostIds);
+    const own = producers.create(duration, maxIds);
     streams.setProducers(root, own);
     const count = from.length();
     for (let left = count; left > 0; left--) this.producer(own);
@@ -202,7 +202,7 @@ class StreamRead {
     const duplicates = from.length();
     producers.addToTotal(own, IDS_ADDED_F64, added);
     producers.addToTotal(own, DUPLICATES_F64, duplicates);
-    if ([duration, mostIds, count, added, duplicates].some((number, i) => number !== NO_PRODUCERS[i])) return;
+    if ([duration, maxIds, count, added, duplicates].some((number, i) => number !== NO_PRODUCERS[i])) return;
     streams.setProducers(root, 0);
     while (producers.releaseStep(own, 1));
   }

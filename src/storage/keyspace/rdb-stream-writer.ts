@@ -34,7 +34,7 @@ import {
   PRODUCER_IDS,
   PRODUCER_NAME_AT,
   PRODUCERS_DURATION,
-  PRODUCERS_MOST_IDS,
+  PRODUCERS_MAX_IDS,
   PRODUCERS_TABLE,
 } from '../types/stream-producers.ts';
 import {
@@ -231,7 +231,7 @@ export class RdbStreamWriter {
     }
     blocks.open(root);
     out.length(this.word(PRODUCERS_DURATION));
-    out.length(this.word(PRODUCERS_MOST_IDS));
+    out.length(this.word(PRODUCERS_MAX_IDS));
     const totals = [IDS_ADDED_F64, DUPLICATES_F64].map((at) => blocks.view.getFloat64(blocks.byte + at * 8, true));
     let producer = this.word(FIRST_PRODUCER);
     this.consumers.start(this.word(PRODUCERS_TABLE));

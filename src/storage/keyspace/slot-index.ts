@@ -76,11 +76,11 @@ export class SlotIndex {
   }
 
   /**
-   * Up to `most` entries of a slot, from the bucket that `random` picks. A caller that removes them and asks again would pass more and more
+   * Up to `max` entries of a slot, from the bucket that `random` picks. A caller that removes them and asks again would pass more and more
    * empty buckets if each call began with the first.
    */
-  entries(db: number, slot: number, most: number, random: number): Int32Array {
-    const entries = new Int32Array(Math.min(most, this.count(db, slot)));
+  entries(db: number, slot: number, max: number, random: number): Int32Array {
+    const entries = new Int32Array(Math.min(max, this.count(db, slot)));
     if (entries.length > 0) this.table.sampleEntries(this.root(db, slot), random, entries, entries.length);
     return entries;
   }

@@ -8,9 +8,9 @@
 /** Measurements for one decision. Their median ignores bursts, and samples during which the system ran another thread. */
 export const ROUNDS = 5;
 /** Below this load of all shards together nothing moves. */
-const LEAST_LOAD = 0.01;
+const MIN_LOAD = 0.01;
 /** Moves must be able to take this part of the load off the worker that gives shards. */
-const LEAST_GAIN = 0.15;
+const MIN_GAIN = 0.15;
 /** A shard is hot if its load is this multiple of a worker's fair share. */
 const HOT = 1.3;
 /** When workers come or go, each shard counts as this much more load, so that idle shards are spread too. */
@@ -26,10 +26,10 @@ export class BalancePolicy {
     this.rounds = [...this.rounds.slice(1 - ROUNDS), loads];
     if (++this.roundsSinceMove < ROUNDS) return null;
     const lasting = this.lastingLoads(owners.length);
-    if (sum(lasting) < LEAST_LOAD) return null;
+    if (sum(lasting) < MIN_LOAD) return null;
     const plan = new Plan(owners, lasting, workers);
     plan.isolateHotShards();
-    plan.level(LEAST_GAIN);
+    plan.level(MIN_GAIN);
     if (plan.owners.every((owner, shard) => owner === owners[shard])) return null;
     this.roundsSinceMove = 0;
     return plan.owners;
@@ -93,7 +93,7 @@ class Plan {
   }
 
   /** Moves shards from the busiest workers to the idlest. Each move lowers the sum of the squared totals, so the loop ends. */
-  level(leastGain: number): void {
+  level(minGain: number): void {
     const { owners, loads, totals } = this;
     const fair = sum(totals) / totals.length;
     for (;;) {
@@ -101,8 +101,8 @@ class Plan {
       const gains = owners.map((from, shard) => {
         const gain = Math.min(loads[shard], totals[from] - totals[to] - loads[shard]);
         // many small shards may each gain little; together they close half of the gap
-        const isWorth = (totals[from] - totals[to]) / 2 > leastGain * Math.max(totals[from], fair);
-        const isClear = gain > leastGain * Math.max(2 * loads[shard], fair / owners.length);
+        const isWorth = (totals[from] - totals[to]) / 2 > minGain * Math.max(totals[from], fair);
+        const isClear = gain > minGain * Math.max(2 * loads[shard], fair / owners.length);
         return isWorth && isClear ? gain * totals[from] : 0;
       });
       const best = Math.max(...gains);

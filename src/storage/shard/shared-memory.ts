@@ -47,7 +47,7 @@ export const PROCESS = {
   durabilityRules: 6,
   /** The same for the memory rules. */
   memoryRules: 9,
-  /** The data set folder that this process claimed last (data-set/folder-claim.ts), 0 = none. */
+  /** The data set directory that this process claimed last (data-set/folder-claim.ts), 0 = none. */
   claimedPlace: 7,
   /** The work on all files of the data set that is in progress (data-set/data-set-lock.ts), 0 = none. Taken by compare-exchange. */
   dataSetTurn: 8,
@@ -76,10 +76,10 @@ export const PROCESS = {
   /** The same for the memory rules. */
   memoryRulesText: RULES_AT + RULES_WORDS,
   historyRulesText: RULES_AT + 2 * RULES_WORDS,
-  /** All data set folders that this process has claimed, at most CLAIMS, then 0. */
+  /** All data set directories that this process has claimed, at most CLAIMS, then 0. */
   claims: RULES_AT + 3 * RULES_WORDS,
 } as const;
-/** Claimed folders that are remembered. A journal that moves through more of them cannot return to the later ones. */
+/** Claimed directories that are remembered. A journal that moves through more of them cannot return to the later ones. */
 export const CLAIMS = 64;
 const PROCESS_WORDS = PROCESS.claims + CLAIMS;
 
@@ -213,7 +213,7 @@ export interface SharedMemory {
   /** Key of the keyspace hash. */
   hashKey: [number, number];
   /** Memory with a place per worker has this many. `owners` says which of them run. */
-  mostWorkers: number;
+  maxWorkers: number;
   databases: number;
   /** The shard of each hash slot, one byte per slot. */
   slots: SharedArrayBuffer;
@@ -237,7 +237,7 @@ export interface SharedMemoryOptions {
   /** At the start. */
   workers: number;
   /** Without it no more workers can start. */
-  mostWorkers?: number;
+  maxWorkers?: number;
   /** Databases that clients can select. */
   databases: number;
   /** Databases that exist, hidden ones included (keyspace.ts); without it as many as clients can select. */
@@ -267,7 +267,7 @@ export function createSharedMemory(options: SharedMemoryOptions): SharedMemory {
     process,
     shards,
     hashKey: options.hashKey,
-    mostWorkers: options.mostWorkers ?? options.workers,
+    maxWorkers: options.maxWorkers ?? options.workers,
     databases: options.databases,
     versions: createVersionMemory(options.shards),
     slots: createSlotMap(options.shards, options.isStriped),

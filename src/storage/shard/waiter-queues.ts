@@ -187,12 +187,12 @@ export class WaiterQueues {
     table.closeIfIdle(entry);
   }
 
-  /** Frees a finished request, or up to `most` of its waiters. False: there are more. */
-  drop(request: number, most = Number.POSITIVE_INFINITY): boolean {
+  /** Frees a finished request, or up to `max` of its waiters. False: there are more. */
+  drop(request: number, max = Number.POSITIVE_INFINITY): boolean {
     const { table, arena } = this;
     let waiter = table.word(request, FIRST_OF_REQUEST);
     for (let dropped = 0; waiter !== 0; dropped++) {
-      if (dropped >= most) {
+      if (dropped >= max) {
         table.setWord(request, FIRST_OF_REQUEST, waiter);
         return false;
       }

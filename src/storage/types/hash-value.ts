@@ -346,17 +346,17 @@ export class Hashes implements ValueKind {
 
   private setInList(fBuf: Buffer, fStart: number, fEnd: number, vBuf: Buffer, vStart: number, vEnd: number): boolean {
     const { list, root } = this;
-    const most = this.limits.hashMaxListpackEntries;
+    const max = this.limits.hashMaxListpackEntries;
     const at = this.surelyAbsent(fBuf, fStart, fEnd) ? 0 : list.findNear(root, this.nextPair, fBuf, fStart, fEnd);
     const count = list.count(root) >> 1;
     if (at !== 0) {
       const valueAt = list.next(root, at);
       this.root = list.replace(root, valueAt, vBuf, vStart, vEnd);
       this.nextPair = list.next(this.root, valueAt);
-      if (count > most) this.toTable();
+      if (count > max) this.toTable();
       return false;
     }
-    if (count >= most || list.bytes(root) + fEnd - fStart + vEnd - vStart + LIST_PAIR_BYTES > MAX_LIST_BYTES) {
+    if (count >= max || list.bytes(root) + fEnd - fStart + vEnd - vStart + LIST_PAIR_BYTES > MAX_LIST_BYTES) {
       this.toTable();
       return this.setInTable(fBuf, fStart, fEnd, vBuf, vStart, vEnd, 0, false);
     }
@@ -470,19 +470,19 @@ export class Hashes implements ValueKind {
     return this.fields.heap.firstDeadline(this.word(this.root, WORD_HEAP));
   }
 
-  /** Fills `out` with the places of up to `most` lapsed fields, in any order. */
-  collectLapsed(most: number, out: number[]): void {
+  /** Fills `out` with the places of up to `max` lapsed fields, in any order. */
+  collectLapsed(max: number, out: number[]): void {
     out.length = 0;
-    if (this.encoding === TIMED) this.collectLapsedFrom(this.word(this.root, WORD_HEAP), 0, most, out);
+    if (this.encoding === TIMED) this.collectLapsedFrom(this.word(this.root, WORD_HEAP), 0, max, out);
   }
 
-  private collectLapsedFrom(heapRoot: number, position: number, most: number, out: number[]): void {
+  private collectLapsedFrom(heapRoot: number, position: number, max: number, out: number[]): void {
     const { heap } = this.fields;
-    if (out.length >= most || position >= heap.count(heapRoot)) return;
+    if (out.length >= max || position >= heap.count(heapRoot)) return;
     if (heap.deadlineAtPosition(heapRoot, position) > this.nowMs) return;
     out.push(heap.entryAtPosition(heapRoot, position));
     for (let child = position * 4 + 1; child <= position * 4 + 4; child++) {
-      this.collectLapsedFrom(heapRoot, child, most, out);
+      this.collectLapsedFrom(heapRoot, child, max, out);
     }
   }
 

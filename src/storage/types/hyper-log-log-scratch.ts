@@ -43,8 +43,8 @@ export class HyperLogLogScratch {
   /** Raises a register; becomes dense if the sparse value would exceed `maxSparseBytes`. Returns one of RAISE, never tooLong. */
   raise(index: number, height: number, maxSparseBytes: number): number {
     if (!this.isDense) {
-      const most = Math.min(maxSparseBytes, MAX_SPARSE_BYTES);
-      const outcome = this.editor.raise(this.buf, this.length, index, height, most);
+      const max = Math.min(maxSparseBytes, MAX_SPARSE_BYTES);
+      const outcome = this.editor.raise(this.buf, this.length, index, height, max);
       this.length = this.editor.length;
       if (outcome !== RAISE.tooLong) return outcome;
       if (!this.makeDense()) return RAISE.damaged;

@@ -9,7 +9,7 @@ const HASH_BITS = 14;
 const MAX_DISTANCE = 8192;
 const MAX_LITERALS = 32;
 const MAX_MATCH = 264;
-const MOST_POSITION = 2 ** 30;
+const MAX_POSITION = 2 ** 30;
 
 /** Positions count through all inputs, so those of earlier ones are recognized: clearing the table costs more than a short string. */
 const lastSeen = new Int32Array(1 << HASH_BITS);
@@ -17,7 +17,7 @@ let nextPosition = 1;
 
 /** Returns the position of the first of `bytes` new bytes. */
 function takePositions(bytes: number): number {
-  if (nextPosition + bytes > MOST_POSITION) {
+  if (nextPosition + bytes > MAX_POSITION) {
     lastSeen.fill(0);
     nextPosition = 1;
   }
@@ -74,9 +74,9 @@ export function lzfCompress(from: Buffer, start: number, end: number, to: Buffer
 }
 
 function matchLength(from: Buffer, a: number, b: number, end: number): number {
-  const most = Math.min(MAX_MATCH, end - b);
+  const max = Math.min(MAX_MATCH, end - b);
   let n = 0;
-  while (n < most && from[a + n] === from[b + n]) n++;
+  while (n < max && from[a + n] === from[b + n]) n++;
   return n;
 }
 

@@ -248,8 +248,8 @@ export class Sets implements ValueKind {
 
   /** Call after copying a set of integers from a file or payload: changes it to a table if it exceeds the limit. */
   expectIntegers(): void {
-    const most = Math.min(this.limits.setMaxIntsetEntries, MAX_INT_SET_ENTRIES);
-    if (this.integers.count(this.root) > most) this.convert(TABLE);
+    const max = Math.min(this.limits.setMaxIntsetEntries, MAX_INT_SET_ENTRIES);
+    if (this.integers.count(this.root) > max) this.convert(TABLE);
   }
 
   private addToIntegers(bytes: Buffer, start: number, end: number): boolean {
@@ -257,8 +257,8 @@ export class Sets implements ValueKind {
     if (integers.probeText(bytes, start, end)) {
       if (integers.find(this.root)) return false;
       this.root = integers.add(this.root);
-      const most = Math.min(limits.setMaxIntsetEntries, MAX_INT_SET_ENTRIES);
-      if (integers.count(this.root) > most) this.convert(TABLE);
+      const max = Math.min(limits.setMaxIntsetEntries, MAX_INT_SET_ENTRIES);
+      if (integers.count(this.root) > max) this.convert(TABLE);
       return true;
     }
     const length = end - start;

@@ -279,3 +279,8 @@ export class IdOrder implements TieBreak {
     return -this.probe.compareWith(this.i32[entry >>> 26], (entry & OFFSET_MASK) << 2);
   }
 }
+
+/** The smallest and the greatest id. Nobody may change them. */
+export const ZERO_ID: StreamId = new StreamId();
+export const MAX_ID: StreamId = new StreamId();
+MAX_ID.setMax();

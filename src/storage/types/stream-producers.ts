@@ -30,7 +30,7 @@ export const MAX_IDMP_DURATION_S = 86_400;
 export const MAX_IDMP_IDS = 10_000;
 const ROOT_BYTES = 48;
 export const PRODUCERS_DURATION = 0;
-export const PRODUCERS_MOST_IDS = 1;
+export const PRODUCERS_MAX_IDS = 1;
 export const PRODUCERS_TABLE = 2;
 export const FIRST_PRODUCER = 3;
 const LAST_PRODUCER = 4;
@@ -61,13 +61,13 @@ export class StreamProducers {
     this.table = new HashTable(arena, PRODUCER_NAME_AT, PRODUCER_NAME_AT);
   }
 
-  create(duration: number, mostIds: number): number {
+  create(duration: number, maxIds: number): number {
     const root = this.arena.allocate(ROOT_BYTES);
     const at = (root & OFFSET_MASK) << 2;
     this.arena.i32[root >>> 26].fill(0, at, at + ROOT_BYTES / 4);
     this.setWord(root, PRODUCERS_TABLE, this.table.create());
     this.setWord(root, PRODUCERS_DURATION, duration);
-    this.setWord(root, PRODUCERS_MOST_IDS, mostIds);
+    this.setWord(root, PRODUCERS_MAX_IDS, maxIds);
     return root;
   }
 
@@ -92,8 +92,8 @@ export class StreamProducers {
     return this.word(root, PRODUCERS_DURATION);
   }
 
-  mostIds(root: number): number {
-    return this.word(root, PRODUCERS_MOST_IDS);
+  maxIds(root: number): number {
+    return this.word(root, PRODUCERS_MAX_IDS);
   }
 
   /** How many ids were ever added, or found again. `which`: IDS_ADDED_F64 or DUPLICATES_F64. */
@@ -169,9 +169,9 @@ export class StreamProducers {
 
   /**
    * Notes that the producer has added the entry `entryId` under `id`, also if it had one of this id. Its oldest ids go if it has more than
-   * `most`, and some that are older than `sinceMs`.
+   * `max`, and some that are older than `sinceMs`.
    */
-  add(root: number, name: Buffer, id: Buffer, entryId: StreamId, most: number, sinceMs: number): void {
+  add(root: number, name: Buffer, id: Buffer, entryId: StreamId, max: number, sinceMs: number): void {
     let producer = this.findProducer(root, name);
     if (producer !== 0) {
       const old = this.findId(producer, id);
@@ -186,7 +186,7 @@ export class StreamProducers {
     }
     this.linkProducer(root, producer);
     this.addId(root, producer, id, entryId);
-    while (this.table.count(this.word(producer, PRODUCER_IDS)) > most)
+    while (this.table.count(this.word(producer, PRODUCER_IDS)) > max)
       this.removeId(root, producer, this.word(producer, PRODUCER_FIRST_ID));
     this.freeOld(root, producer, sinceMs);
   }

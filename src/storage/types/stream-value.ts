@@ -352,8 +352,8 @@ export class Streams implements ValueKind {
         continue;
       }
       if (approximate) break;
-      const most = way === TRIM.maxLength ? left - maxLength : entries;
-      const some = this.trimNode(node, most, way === TRIM.minId ? minId : null);
+      const max = way === TRIM.maxLength ? left - maxLength : entries;
+      const some = this.trimNode(node, max, way === TRIM.minId ? minId : null);
       left -= some;
       deleted += some;
       break;
@@ -385,15 +385,15 @@ export class Streams implements ValueKind {
     id.seqLow = low >>> 0;
   }
 
-  /** Marks up to `most` entries of a node as deleted, the oldest first, and only those before `minId`. Returns how many. */
-  private trimNode(node: number, most: number, minId: StreamId | null): number {
+  /** Marks up to `max` entries of a node as deleted, the oldest first, and only those before `minId`. Returns how many. */
+  private trimNode(node: number, max: number, minId: StreamId | null): number {
     const { arena, nodes, id } = this;
     const reader = nodes.reader;
     const u8 = arena.u8[node >>> 26];
     let marked = 0;
     arena.willChange(node);
     nodes.openEntries(node);
-    while (marked < most && !reader.atEnd()) {
+    while (marked < max && !reader.atEnd()) {
       const flagsAt = reader.p;
       const flags = reader.nextInteger();
       this.readId(node, id);

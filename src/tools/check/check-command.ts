@@ -3,13 +3,13 @@
 import { readSync } from 'node:fs';
 import { totalmem } from 'node:os';
 import { basename, dirname, join, resolve } from 'node:path';
-import { raftFolder } from '../../config/settings-raft.ts';
+import { raftDirectory } from '../../config/settings-raft.ts';
 import { OPEN, realDirectory, systemFiles } from '../../env/files.ts';
 import { COMMANDS } from '../../features/list.ts';
-import { checkNodeFolder } from '../../features/raft/store/folder-check.ts';
+import { checkNodeDirectory } from '../../features/raft/store/directory-check.ts';
 import { IDENTITY_FILE } from '../../features/raft/store/node-identity.ts';
 import type { Args } from '../../resp/args.ts';
-import { claimFolder } from '../../server/persistence/folder-claim.ts';
+import { claimDirectory } from '../../server/persistence/directory-claim.ts';
 import { loadableCommand } from '../../server/persistence/redis-records.ts';
 import { DamageError } from '../../storage/files/damage.ts';
 import { DataSetError, TOP_MANIFEST } from '../../storage/files/data-set.ts';
@@ -84,19 +84,19 @@ export function runCheck(args: readonly string[]): number {
 function checkPath(path: string, validators: RecordValidators, options: Options): boolean {
   const files = filesOf(resolve(path));
   if (files.length === 0) return complain(`${path}: this folder has no manifest and no RDB file`);
-  const folders = files.map(replayableFolder).filter((folder) => folder !== null);
-  for (const folder of options.fix ? folders : []) {
-    const inUse = claimFolder({ parent: dirname(folder), folder }, { atExit() {} });
-    if (inUse !== null) return complain(`${folder} is in use by a server. Stop it first.`);
+  const directories = files.map(replayableDirectory).filter((directory) => directory !== null);
+  for (const directory of options.fix ? directories : []) {
+    const inUse = claimDirectory({ parent: dirname(directory), directory }, { atExit() {} });
+    if (inUse !== null) return complain(`${directory} is in use by a server. Stop it first.`);
   }
   let isValid = true;
   for (const file of files)
     for (const checked of check(file, validators)) isValid = report(checked, options) && isValid;
-  if (options.replay && folders.length === 0 && !files.every((file) => file.endsWith('.rdb')))
+  if (options.replay && directories.length === 0 && !files.every((file) => file.endsWith('.rdb')))
     return complain(`${path}: --replay needs the whole folder of a data set of Skein, or of a Raft member`);
-  for (const folder of folders) {
-    if (options.replay || options.fix) isValid = checkRecords(folder, options) && isValid;
-    else process.stdout.write(`${folder}\n  its records were not run: --replay does that\n`);
+  for (const directory of directories) {
+    if (options.replay || options.fix) isValid = checkRecords(directory, options) && isValid;
+    else process.stdout.write(`${directory}\n  its records were not run: --replay does that\n`);
   }
   return isValid;
 }
@@ -106,17 +106,17 @@ function complain(line: string): false {
   return false;
 }
 
-/** Returns the folder of the data set or Raft member for which `file` stands, or null. */
-function replayableFolder(file: string): string | null {
-  if (isNodeFolder(file)) return file;
+/** Returns the directory of the data set or Raft member for which `file` stands, or null. */
+function replayableDirectory(file: string): string | null {
+  if (isNodeDirectory(file)) return file;
   return basename(file) === TOP_MANIFEST ? dirname(file) : null;
 }
 
-/** Runs the records in `folder`, prints those that fail and, if requested, skips them for good. Returns true if none fails now. */
-function checkRecords(folder: string, options: Options): boolean {
-  process.stdout.write(`${folder}\n`);
+/** Runs the records in `directory`, prints those that fail and, if requested, skips them for good. Returns true if none fails now. */
+function checkRecords(directory: string, options: Options): boolean {
+  process.stdout.write(`${directory}\n`);
   try {
-    const replayed = isNodeFolder(folder) ? replayMember(folder) : replayDataSet(folder, options.databases);
+    const replayed = isNodeDirectory(directory) ? replayMember(directory) : replayDataSet(directory, options.databases);
     return reportReplay(replayed, options);
   } catch (error) {
     const expected = [ReplayRefusedError, DamageError, DataSetError, LostDurableDataError, NoRoomForFileError];
@@ -143,10 +143,10 @@ function reportReplay({ skipped, plan, fix }: Replayed, options: Options): boole
 
 function check(path: string, validators: RecordValidators): Iterable<CheckedFile> {
   const checkOne = (file: string) => checkFile(systemFiles, file, validators);
-  return isNodeFolder(path) ? checkNodeFolder(systemFiles, path, checkOne) : checkOne(path);
+  return isNodeDirectory(path) ? checkNodeDirectory(systemFiles, path, checkOne) : checkOne(path);
 }
 
-function isNodeFolder(path: string): boolean {
+function isNodeDirectory(path: string): boolean {
   return systemFiles.exists(join(path, IDENTITY_FILE));
 }
 
@@ -167,19 +167,19 @@ function valueValidator(): ValueValidator {
   };
 }
 
-/** The files to check for `path`: of a folder of append-only files its manifests; of a server's `dir` those, and its RDB files. */
+/** The files to check for `path`: of a directory of append-only files its manifests; of a server's `dir` those, and its RDB files. */
 function filesOf(path: string): string[] {
-  if (realDirectory(path) === null || isNodeFolder(path)) return [path];
-  if (isNodeFolder(raftFolder(path))) return [raftFolder(path), ...pathsIn(path, '.rdb')];
+  if (realDirectory(path) === null || isNodeDirectory(path)) return [path];
+  if (isNodeDirectory(raftDirectory(path))) return [raftDirectory(path), ...pathsIn(path, '.rdb')];
   const manifests = pathsIn(path, '.manifest');
   if (manifests.length > 0) return manifests;
   const journals = join(path, 'appendonlydir');
   return [...pathsIn(path, '.rdb'), ...(realDirectory(journals) === null ? [] : pathsIn(journals, '.manifest'))];
 }
 
-function pathsIn(folder: string, ending: string): string[] {
-  const names = systemFiles.list(folder).filter((name) => name.endsWith(ending));
-  return names.map((name) => join(folder, name));
+function pathsIn(directory: string, ending: string): string[] {
+  const names = systemFiles.list(directory).filter((name) => name.endsWith(ending));
+  return names.map((name) => join(directory, name));
 }
 
 function parse(args: readonly string[]): Options | null {
@@ -197,10 +197,10 @@ function parse(args: readonly string[]): Options | null {
 }
 
 /** Prints the result and, if requested, cuts the file. Returns true if the file is now valid. */
-function report({ path, lines, problem, advice, cutTo }: CheckedFile, { fix, yes }: Options): boolean {
+function report({ path, lines, errorText, advice, cutTo }: CheckedFile, { fix, yes }: Options): boolean {
   process.stdout.write(`${path}\n${lines.map((line) => `  ${line}\n`).join('')}`);
-  process.stdout.write(problem === '' ? '  valid\n' : `  NOT VALID: ${problem}\n`);
-  if (problem === '') return true;
+  process.stdout.write(errorText === '' ? '  valid\n' : `  NOT VALID: ${errorText}\n`);
+  if (errorText === '') return true;
   if (advice !== '') process.stdout.write(`  ${advice}\n`);
   if (cutTo < 0 || !fix) {
     if (cutTo >= 0) process.stdout.write(`  --fix cuts it to ${cutTo} bytes\n`);

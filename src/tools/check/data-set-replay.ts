@@ -13,7 +13,7 @@ import {
   finishMaking,
   type Place,
   parseTopManifest,
-  shardFolderName,
+  shardDirectoryName,
   TOP_MANIFEST,
 } from '../../storage/files/data-set.ts';
 import { isRdbFile } from '../../storage/files/rdb-file-reader.ts';
@@ -26,12 +26,12 @@ import { type Replayed, ReplayRefusedError, replayByTrial, type Trial } from './
 const DEFAULT_DATABASES = 16;
 
 /**
- * Runs the records of the data set in `folder` as a start does. `databases`: the server's setting, or null if the operator has not given
+ * Runs the records of the data set in `directory` as a start does. `databases`: the server's setting, or null if the operator has not given
  * it. Throws ReplayRefusedError, and the errors of a start.
  */
-export function replayDataSet(folder: string, databases: number | null): Replayed {
-  const place = placeOfFolder(folder);
-  const manifest = `${folder}/${TOP_MANIFEST}`;
+export function replayDataSet(directory: string, databases: number | null): Replayed {
+  const place = placeOfDirectory(directory);
+  const manifest = `${directory}/${TOP_MANIFEST}`;
   const dataSet = parseTopManifest(manifest, readWhole(systemFiles, manifest));
   const shardFiles = filesToReplay(place, dataSet);
   return replayByTrial((trial) => {
@@ -48,12 +48,12 @@ export function replayDataSet(folder: string, databases: number | null): Replaye
 }
 
 /** The names of the files tell the setting appendfilename. */
-function placeOfFolder(folder: string): Place {
+function placeOfDirectory(directory: string): Place {
   const ending = manifestFileName('');
-  const names = systemFiles.list(`${folder}/${shardFolderName(0)}`);
+  const names = systemFiles.list(`${directory}/${shardDirectoryName(0)}`);
   const manifest = names.find((name) => name.endsWith(ending) && !name.startsWith('temp-'));
-  if (manifest === undefined) throw new ReplayRefusedError(`${folder}/${shardFolderName(0)} has no manifest`);
-  return { files: systemFiles, parent: dirname(folder), folder, prefix: manifest.slice(0, -ending.length) };
+  if (manifest === undefined) throw new ReplayRefusedError(`${directory}/${shardDirectoryName(0)} has no manifest`);
+  return { files: systemFiles, parent: dirname(directory), directory, prefix: manifest.slice(0, -ending.length) };
 }
 
 function replayFile(data: OfflineData, shard: number, file: FileRange, trial: Trial): void {
@@ -65,8 +65,8 @@ function replayFile(data: OfflineData, shard: number, file: FileRange, trial: Tr
       return trial.skipsSpoiler(path, offset) || records.apply(db, args, path, offset);
     } catch (error) {
       if (!(error instanceof BadRecordError)) throw error;
-      if (error.cause instanceof HalfAppliedError) trial.abandon(path, offset, error.problem);
-      trial.skip(path, offset, error.problem);
+      if (error.cause instanceof HalfAppliedError) trial.abandon(path, offset, error.errorText);
+      trial.skip(path, offset, error.errorText);
       return true;
     }
   };
@@ -78,12 +78,14 @@ function replayFile(data: OfflineData, shard: number, file: FileRange, trial: Tr
 function replaceFiles(place: Place, dataSet: DataSet, data: OfflineData): string {
   // A new data set would count such files as taken over, and no start would ask about them again.
   if (!knowsRedisFiles(place))
-    throw new ReplayRefusedError(`${place.folder} has files of Redis that were not taken over. Move them away first`);
+    throw new ReplayRefusedError(
+      `${place.directory} has files of Redis that were not taken over. Move them away first`,
+    );
   const base = { name: rdbBaseFileName(place.prefix, 1), sequence: 1 };
   try {
-    const folders = beginMaking(place, dataSet.shards);
-    for (const [shard, folder] of folders.entries())
-      data.saveRdb(`${folder}/${base.name}`, { first: shard, end: shard + 1 });
+    const directories = beginMaking(place, dataSet.shards);
+    for (const [shard, directory] of directories.entries())
+      data.saveRdb(`${directory}/${base.name}`, { first: shard, end: shard + 1 });
     const { aside } = finishMaking(place, dataSet, new Array(dataSet.shards).fill(base));
     return `The old files are in ${aside}.`;
   } catch (error) {

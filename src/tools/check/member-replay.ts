@@ -21,7 +21,7 @@ import {
   type NodeIdentity,
   newGroupKeys,
   readIdentity,
-  regionFolder,
+  regionDirectory,
   storedRegions,
   writeIdentity,
 } from '../../features/raft/store/node-identity.ts';
@@ -33,9 +33,9 @@ import { type Replayed, ReplayRefusedError, replayByTrial, type Trial } from './
 const PLAN =
   'It makes this member a new group of one without them, and keeps the old files. Writes that had not reached this member are lost too.';
 
-/** Runs all rounds in the member's folder, also those that may not be committed. Throws ReplayRefusedError, and the errors of a start. */
-export function replayMember(folder: string): Replayed {
-  const member = new MemberFiles(folder);
+/** Runs all rounds in the member's directory, also those that may not be committed. Throws ReplayRefusedError, and the errors of a start. */
+export function replayMember(directory: string): Replayed {
+  const member = new MemberFiles(directory);
   const { shards, databases } = member.identity.group;
   return replayByTrial((trial) => {
     const data = new OfflineData({ shards }, databases);
@@ -47,26 +47,26 @@ export function replayMember(folder: string): Replayed {
 class MemberFiles {
   readonly identity: NodeIdentity;
   readonly regions: readonly number[];
-  private readonly folder: string;
+  private readonly directory: string;
 
-  constructor(folder: string) {
-    this.folder = folder;
-    this.identity = readIdentity(systemFiles, folder)!;
-    this.regions = storedRegions(systemFiles, folder);
+  constructor(directory: string) {
+    this.directory = directory;
+    this.identity = readIdentity(systemFiles, directory)!;
+    this.regions = storedRegions(systemFiles, directory);
   }
 
   /** Returns whether all records of the region could be applied. */
   replayRegion(region: number, data: OfflineData, trial: Trial): boolean {
-    const folder = regionFolder(this.folder, region);
+    const directory = regionDirectory(this.directory, region);
     const shards = this.shardsOf(region);
-    const snapshot = readSnapshot(systemFiles, folder);
+    const snapshot = readSnapshot(systemFiles, directory);
     const skippedBefore = trial.skipped.length;
     if (snapshot !== null) data.loadRdb(snapshot.path, shards);
     let place = { path: '', offset: 0 };
     const applier = new RoundApplier(data.executor, ({ offset, message }) =>
       trial.skip(place.path, place.offset + offset, message),
     );
-    for (const { round, path, offset } of roundsAfter(systemFiles, folder, this.identity.salt, snapshot?.head)) {
+    for (const { round, path, offset } of roundsAfter(systemFiles, directory, this.identity.salt, snapshot?.head)) {
       if (round.kind !== 'data' || trial.skipsSpoiler(path, offset)) continue;
       place = { path, offset };
       const bytes = Buffer.from(round.bytes.buffer, round.bytes.byteOffset, round.bytes.length);
@@ -82,22 +82,22 @@ class MemberFiles {
 
   /** `failing`: the regions whose files are replaced by `data`. Returns sentences for the operator. */
   foundGroup(failing: readonly number[], data: OfflineData): string {
-    const { folder, identity } = this;
+    const { directory, identity } = this;
     // The copy comes first, because opening a store cuts the end of its log.
-    const copy = `${folder}-old-${randomHex(4)}`;
-    copyDirectory(folder, copy);
-    systemFiles.syncFolder(dirname(folder));
+    const copy = `${directory}-old-${randomHex(4)}`;
+    copyDirectory(directory, copy);
+    systemFiles.syncDirectory(dirname(directory));
     const lacking = this.regions.find(
       (region) => !this.withStore(region, (store) => isRegionFilled(store, region, identity.group.shards)),
     );
     if (lacking !== undefined) {
-      systemFiles.removeFolder(copy);
+      systemFiles.removeDirectory(copy);
       throw new ReplayRefusedError(`this member lacks the keys of region ${lacking}. Fix another one`);
     }
     const group = { ...identity.group, ...newGroupKeys() };
     // The command line may still have raft-rescue with the id of an earlier group.
     const rescue = { from: identity.rescue?.from ?? identity.group.id, isDone: false };
-    writeIdentity(systemFiles, folder, { ...identity, group, rescue });
+    writeIdentity(systemFiles, directory, { ...identity, group, rescue });
     for (const region of failing) this.withStore(region, (store) => this.replaceLog(store, region, data));
     return (
       `The old files are in ${copy}. This member is now the group ${group.id}: start it as before. ` +
@@ -121,7 +121,7 @@ class MemberFiles {
 
   private withStore<T>(region: number, use: (store: FileStore) => T): T {
     const disk = blockingDisk(systemFiles, linkSync);
-    const parts = { disk, folder: this.folder, salt: this.identity.salt, segmentBytes: () => Infinity };
+    const parts = { disk, directory: this.directory, salt: this.identity.salt, segmentBytes: () => Infinity };
     const store = new FileStore(parts, region);
     try {
       return use(store);
@@ -148,5 +148,5 @@ function copyDirectory(from: string, to: string): void {
       systemFiles.close(fd);
     }
   }
-  systemFiles.syncFolder(to);
+  systemFiles.syncDirectory(to);
 }

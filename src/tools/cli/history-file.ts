@@ -3,7 +3,7 @@ import { appendFileSync, readFileSync, writeFileSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
 
-const MOST_LINES = 1000;
+const MAX_LINES = 1000;
 
 /** Path of a personal file, or null: `/dev/null` turns it off. */
 export function personalFile(variable: string, name: string): string | null {
@@ -19,8 +19,8 @@ export class HistoryFile {
   constructor(path: string | null) {
     this.path = path;
     this.lines = path === null ? [] : read(path);
-    if (this.lines.length <= MOST_LINES) return;
-    this.lines = this.lines.slice(-MOST_LINES);
+    if (this.lines.length <= MAX_LINES) return;
+    this.lines = this.lines.slice(-MAX_LINES);
     this.write((file) => writeFileSync(file, `${this.lines.join('\n')}\n`, { mode: 0o600 }));
   }
 

@@ -9,19 +9,19 @@ export async function probeLatency(session: ClientSession): Promise<void> {
   const { format, intervalMs } = session.options;
   const isLive = format === 'text';
   const endMs = isLive ? Number.POSITIVE_INFINITY : performance.now() + (intervalMs || USUAL_INTERVAL_MS);
-  let [least, most, total, samples] = [Number.POSITIVE_INFINITY, 0, 0, 0];
-  const figures = () => [least, most, total / samples].map((ms) => ms.toFixed(2));
+  let [smallest, greatest, total, samples] = [Number.POSITIVE_INFINITY, 0, 0, 0];
+  const stats = () => [smallest, greatest, total / samples].map((ms) => ms.toFixed(2));
   while (performance.now() < endMs) {
     const startMs = performance.now();
     await session.ask(['PING']);
     const tookMs = performance.now() - startMs;
-    least = Math.min(least, tookMs);
-    most = Math.max(most, tookMs);
+    smallest = Math.min(smallest, tookMs);
+    greatest = Math.max(greatest, tookMs);
     total += tookMs;
     samples++;
-    const [min, max, average] = figures();
+    const [min, max, average] = stats();
     if (isLive) session.console.print(`\r\x1b[Kmin: ${min}, max: ${max}, avg: ${average} (${samples} samples)`);
     await pause(PAUSE_MS);
   }
-  session.console.print(`${[...figures(), samples].join(format === 'csv' ? ',' : ' ')}\n`);
+  session.console.print(`${[...stats(), samples].join(format === 'csv' ? ',' : ' ')}\n`);
 }

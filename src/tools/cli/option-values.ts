@@ -15,11 +15,11 @@ export function portNumber(text: string): number {
 }
 
 /** The bytes of a word in quotes. Other words stay as they are. */
-export function unquoted(word: string, problem: string): string {
+export function unquoted(word: string, errorText: string): string {
   const bytes = toByteString(word);
   if (!/^["']/.test(bytes)) return bytes;
   const words = splitWords(bytes);
-  if (words?.length !== 1) throw new UsageError(problem);
+  if (words?.length !== 1) throw new UsageError(errorText);
   return words[0];
 }
 

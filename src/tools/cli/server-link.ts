@@ -35,8 +35,8 @@ async function openSocket({ host, port, socket, tls }: Address): Promise<net.Soc
 
 function tlsSettings(options: TlsOptions, host: string): import('node:tls').ConnectionOptions {
   const { cacert, cacertdir, cert, key, sni, ciphers, ciphersuites, insecure } = options;
-  const folder = cacertdir === undefined ? [] : readdirSync(cacertdir).map((name) => join(cacertdir, name));
-  const authorities = [...(cacert === undefined ? [] : [cacert]), ...folder].map((path) => readFileSync(path));
+  const directory = cacertdir === undefined ? [] : readdirSync(cacertdir).map((name) => join(cacertdir, name));
+  const authorities = [...(cacert === undefined ? [] : [cacert]), ...directory].map((path) => readFileSync(path));
   const names = [ciphersuites, ciphers].filter((one) => one !== undefined);
   return {
     ...(authorities.length > 0 ? { ca: authorities } : {}),

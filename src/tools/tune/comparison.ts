@@ -26,12 +26,12 @@ export interface TestBed {
 
 /** These do not count: the server compiles its code. */
 const WARM_ROUNDS = 2;
-const LEAST_RUN_MS = 200;
+const MIN_RUN_MS = 200;
 const USUAL_START_MS = 500;
 
 /** The least time that one candidate takes. */
-export function leastTrialMs(rounds: number): number {
-  return USUAL_START_MS + (WARM_ROUNDS + rounds) * LEAST_RUN_MS;
+export function minTrialMs(rounds: number): number {
+  return USUAL_START_MS + (WARM_ROUNDS + rounds) * MIN_RUN_MS;
 }
 
 /** A rewrite that continued would take CPU and disk from the next server. */
@@ -57,7 +57,7 @@ async function runRounds(bed: TestBed, targets: readonly LoadTarget[], endsAt: n
     const began = performance.now();
     // the runs of one round are equally long
     if (done % targets.length === 0)
-      ms = Math.max(LEAST_RUN_MS, (endsAt - began) / (total - done) - overheadMs / Math.max(1, done));
+      ms = Math.max(MIN_RUN_MS, (endsAt - began) / (total - done) - overheadMs / Math.max(1, done));
     if (drifts && round > 0) await renewData(target, workload);
     const run = await generator.measure(target, workload, ms);
     await inTime(rewriteEnded(target));

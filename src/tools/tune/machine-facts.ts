@@ -50,8 +50,8 @@ async function busyShare(): Promise<number> {
 }
 
 /** Appends and syncs as the journal does: 50 times, or for a second. */
-function syncMs(folder: string): number {
-  const path = join(folder, 'sync-probe');
+function syncMs(directory: string): number {
+  const path = join(directory, 'sync-probe');
   const fd = openSync(path, 'ax');
   const times: number[] = [];
   while (times.length < 50 && sumOf(times) < 1000) {
@@ -65,13 +65,13 @@ function syncMs(folder: string): number {
   return median(times);
 }
 
-export function freeDiskBytes(folder: string): number {
-  const { bavail, bsize } = statfsSync(folder);
+export function freeDiskBytes(directory: string): number {
+  const { bavail, bsize } = statfsSync(directory);
   return bavail * bsize;
 }
 
-/** `folder`: a folder of the tuner on the disk to measure. */
-export async function machineFacts(folder: string): Promise<MachineFacts> {
+/** `directory`: a directory of the tuner on the disk to measure. */
+export async function machineFacts(directory: string): Promise<MachineFacts> {
   return {
     cores: os.availableParallelism(),
     busy: await busyShare(),
@@ -81,9 +81,9 @@ export async function machineFacts(folder: string): Promise<MachineFacts> {
     governor: systemWord('/sys/devices/system/cpu/cpu0/cpufreq/scaling_governor'),
     openFiles: Number(systemWord('/proc/self/limits', /^Max open files +(\d+)/m)) || null,
     backlog: Number(systemWord('/proc/sys/net/core/somaxconn')) || null,
-    syncMs: syncMs(folder),
-    diskIsMemory: statfsSync(folder).type === TMPFS,
-    diskFreeBytes: freeDiskBytes(folder),
+    syncMs: syncMs(directory),
+    diskIsMemory: statfsSync(directory).type === TMPFS,
+    diskFreeBytes: freeDiskBytes(directory),
   };
 }
 

@@ -24,14 +24,14 @@ export function keysThatFit(workload: Workload, facts: MachineFacts, servers: nu
 }
 
 /** Calls `stop` when three quarters of the free memory or disk space are gone, or little is left. */
-export function watchRoom(folder: string, stop: (reason: Error) => void): NodeJS.Timeout {
-  const free = () => [freeMemoryBytes(), freeDiskBytes(folder)];
-  const [leastMemory, leastDisk] = free().map((bytes) => Math.max(RESERVE_BYTES, bytes / 4));
+export function watchRoom(directory: string, stop: (reason: Error) => void): NodeJS.Timeout {
+  const free = () => [freeMemoryBytes(), freeDiskBytes(directory)];
+  const [minMemory, minDisk] = free().map((bytes) => Math.max(RESERVE_BYTES, bytes / 4));
   return setInterval(() => {
     try {
       const [memory, disk] = free();
-      if (memory < leastMemory) stop(new Error('stopped because memory is running out. Use a smaller workload'));
-      if (disk < leastDisk) stop(new Error('stopped because the disk is filling up. Choose another one with --dir'));
+      if (memory < minMemory) stop(new Error('stopped because memory is running out. Use a smaller workload'));
+      if (disk < minDisk) stop(new Error('stopped because the disk is filling up. Choose another one with --dir'));
     } catch (error) {
       stop(error as Error);
     }

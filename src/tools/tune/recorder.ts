@@ -7,7 +7,7 @@ import type { Recording } from './recording.ts';
 import { RequestTemplate } from './request-templates.ts';
 import { ask, type InfoFields, infoFields, inTime } from './server-questions.ts';
 import { DURABILITIES, type Durability } from './trial-settings.ts';
-import { MOST, sumOf, USUAL_WORKLOAD, type Workload } from './workload.ts';
+import { MAX, sumOf, USUAL_WORKLOAD, type Workload } from './workload.ts';
 
 export type RecordedServer = Address & Pick<CliOptions, 'user' | 'password'>;
 
@@ -20,7 +20,7 @@ const REPLY_BYTES = 7;
 /** By how much a field of INFO grew. */
 type Growth = (field: string) => number;
 
-const limited = (name: keyof typeof MOST, value: number) => Math.min(MOST[name], Math.max(1, Math.round(value) || 1));
+const limited = (name: keyof typeof MAX, value: number) => Math.min(MAX[name], Math.max(1, Math.round(value) || 1));
 
 /** Also reads the first number of `calls=3,usec=9` and `keys=3,expires=0`. */
 function numberOf(info: InfoFields, field: string): number {

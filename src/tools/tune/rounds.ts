@@ -9,7 +9,7 @@ export function median(values: readonly number[]): number {
 /** The median of each figure. */
 export function mediansOf<F extends Readonly<Record<string, number>>>(rounds: readonly F[]): F {
   const names = Object.keys(rounds[0]);
-  return Object.fromEntries(names.map((name) => [name, median(rounds.map((figures) => figures[name]))])) as F;
+  return Object.fromEntries(names.map((name) => [name, median(rounds.map((stats) => stats[name]))])) as F;
 }
 
 /** Measures each contender once per round. Each round starts with another one. Returns the results by contender and round. */

@@ -3,13 +3,13 @@ import { existsSync } from 'node:fs';
 import { constants } from 'node:os';
 import { askPassword } from '../cli/ask-password.ts';
 import { systemReason, UsageError } from '../cli/option-values.ts';
-import { compareSettings, leastTrialMs, type TestBed } from './comparison.ts';
+import { compareSettings, minTrialMs, type TestBed } from './comparison.ts';
 import { LoadGenerator } from './load-generator.ts';
 import { adviceFor, factLines, type MachineFacts, machineFacts } from './machine-facts.ts';
 import { keysThatFit, watchRoom } from './machine-room.ts';
 import { record } from './recorder.ts';
 import { gapsOf, type Recording, readRecording, saveRecording } from './recording.ts';
-import { type Findings, mostServers, type SearchPlan, searchSettings } from './settings-search.ts';
+import { type Findings, maxServers, type SearchPlan, searchSettings } from './settings-search.ts';
 import { TrialServers } from './trial-servers.ts';
 import { durabilityLines } from './trial-settings.ts';
 import { parseTuneOptions, type TuneOptions } from './tune-options.ts';
@@ -84,7 +84,7 @@ async function save(options: TuneOptions, path: string): Promise<void> {
   showLines('Saved. To measure it:', [`skein tune --workload ${path}`]);
 }
 
-/** Removes the servers and their folder when `use` ends or fails, at a signal, and when the machine runs out of room. */
+/** Removes the servers and their directory when `use` ends or fails, at a signal, and when the machine runs out of room. */
 export async function withServers(
   main: string,
   dir: string,
@@ -102,7 +102,7 @@ export async function withServers(
   } catch (error) {
     throw new UsageError(`Cannot create a folder in ${dir}: ${systemReason(error as Error)}.`);
   }
-  const watch = watchRoom(servers.folder, stopped.reject);
+  const watch = watchRoom(servers.directory, stopped.reject);
   try {
     await Promise.race([use(servers), stopped.promise]);
   } finally {
@@ -113,7 +113,7 @@ export async function withServers(
 }
 
 async function showMachine(servers: TrialServers, { dir }: TuneOptions): Promise<MachineFacts> {
-  const facts = await machineFacts(servers.folder);
+  const facts = await machineFacts(servers.directory);
   showLines(`Machine, with the disk of ${dir}`, factLines(facts));
   showSentences('Advice', adviceFor(facts));
   return facts;
@@ -136,8 +136,8 @@ function search(plan: SearchPlan, bed: TestBed): Promise<Findings> {
 async function tune(servers: TrialServers, recording: Recording, options: TuneOptions): Promise<void> {
   const { choices, goal, rounds, seconds } = options;
   const fsync = [...new Set([recording.fsync ?? 'everysec', ...options.comparedFsync])];
-  const plan = { choices, fsync, goal, budgetMs: 1000 * seconds, leastTrialMs: leastTrialMs(rounds) };
-  const keys = keysThatFit(recording.workload, await showMachine(servers, options), mostServers(plan), seconds);
+  const plan = { choices, fsync, goal, budgetMs: 1000 * seconds, minTrialMs: minTrialMs(rounds) };
+  const keys = keysThatFit(recording.workload, await showMachine(servers, options), maxServers(plan), seconds);
   const fewerKeys =
     keys < recording.workload.keys
       ? [`The trials use only ${keys.toLocaleString('en')} keys: more do not fit the memory, the disk or --seconds.`]

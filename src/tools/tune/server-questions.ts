@@ -3,14 +3,14 @@ import type { Reply } from '../cli/reply-tree.ts';
 import { ServerLink } from '../cli/server-link.ts';
 import type { LoadTarget } from './load-clients.ts';
 
-const PATIENCE_MS = 60_000;
+const TIMEOUT_MS = 60_000;
 
 export type InfoFields = ReadonlyMap<string, string>;
 
 /** Rejects if `work` takes a minute longer than expected: a server that hangs must not hang the program. */
 export function inTime<T>(work: Promise<T>, expectedMs = 0): Promise<T> {
   return new Promise((resolve, reject) => {
-    const timer = setTimeout(() => reject(new Error('the server does not answer')), expectedMs + PATIENCE_MS);
+    const timer = setTimeout(() => reject(new Error('the server does not answer')), expectedMs + TIMEOUT_MS);
     work.then(resolve, reject).finally(() => clearTimeout(timer));
   });
 }

@@ -16,7 +16,7 @@ export interface SearchPlan {
   readonly fsync: readonly Durability[];
   readonly goal: Goal;
   readonly budgetMs: number;
-  readonly leastTrialMs: number;
+  readonly minTrialMs: number;
 }
 
 export interface SearchTools {
@@ -57,7 +57,7 @@ function variations(best: TrialSettings, names: readonly TunedName[], choices: C
 }
 
 /** The most servers that are up at the same time. */
-export function mostServers({ choices, fsync }: Pick<SearchPlan, 'choices' | 'fsync'>): number {
+export function maxServers({ choices, fsync }: Pick<SearchPlan, 'choices' | 'fsync'>): number {
   return Math.max(fsync.length, ...STEPS.map(({ varies }) => varies.reduce((n, name) => n * choices[name].length, 1)));
 }
 
@@ -67,16 +67,16 @@ export async function searchSettings(plan: SearchPlan, tools: SearchTools): Prom
   const baseline = baselineOf(choices, fsync[0]);
   const found: Findings = { baseline, winner: baseline, change: null, trials: [], policies: [], skipped: [] };
   const policyTrials = fsync.length > 1 ? fsync.length : 0;
-  let leastMs = plan.leastTrialMs;
-  const fits = (trials: number) => found.trials.length === 0 || trials * leastMs <= endsAt - tools.nowMs();
+  let minMs = plan.minTrialMs;
+  const fits = (trials: number) => found.trials.length === 0 || trials * minMs <= endsAt - tools.nowMs();
   /** `later`: trials that share the remaining time with these. */
   const compare = async (title: string, candidates: readonly TrialSettings[], later: number) => {
     const began = tools.nowMs();
-    const eachMs = Math.max(leastMs, (endsAt - began) / (candidates.length + later));
+    const eachMs = Math.max(minMs, (endsAt - began) / (candidates.length + later));
     const trials = await tools.compare(title, candidates, eachMs * candidates.length);
     const tookMs = (tools.nowMs() - began) / candidates.length;
     // large data takes long to load, in later steps too
-    if (tookMs > 1.2 * eachMs) leastMs = tookMs;
+    if (tookMs > 1.2 * eachMs) minMs = tookMs;
     found.trials.push(...trials);
     return trials;
   };

@@ -1,4 +1,4 @@
-/** Servers that exist for one comparison: each has a new folder, a loopback port and a random password. */
+/** Servers that exist for one comparison: each has a new directory, a loopback port and a random password. */
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
@@ -46,7 +46,7 @@ function failureOf(child: ChildProcess): Promise<string | null> {
 
 export class TrialServers {
   /** Holds everything that the tuner writes. */
-  readonly folder: string;
+  readonly directory: string;
   private readonly command: readonly string[];
   private readonly running = new Set<{ child: ChildProcess; cwd: string; ended: Promise<unknown> }>();
   private isClosed = false;
@@ -59,7 +59,7 @@ export class TrialServers {
       process.execPath,
       main,
     ];
-    this.folder = mkdtempSync(resolve(parent, 'skein-tune-'));
+    this.directory = mkdtempSync(resolve(parent, 'skein-tune-'));
   }
 
   async start(settings: TrialSettings): Promise<LoadTarget> {
@@ -74,7 +74,7 @@ export class TrialServers {
 
   private spawn(config: string): ChildProcess {
     if (this.isClosed) throw new Error('interrupted');
-    const cwd = mkdtempSync(join(this.folder, 'server-'));
+    const cwd = mkdtempSync(join(this.directory, 'server-'));
     const [program, ...args] = this.command;
     // detached: Ctrl-C reaches only the tuner, so it does not take the end of a server for a failure
     const child = spawn(program, [...args, '-'], { cwd, detached: true });
@@ -96,6 +96,6 @@ export class TrialServers {
   async close(): Promise<void> {
     this.isClosed = true;
     await this.stopAll();
-    rmSync(this.folder, { recursive: true, force: true });
+    rmSync(this.directory, { recursive: true, force: true });
   }
 }

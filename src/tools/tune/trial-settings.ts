@@ -25,15 +25,15 @@ export type TunedName = (typeof TUNED)[number];
 /** The values to try. The first of each list is the one to beat. */
 export type Choices = { readonly [Name in TunedName]: readonly TrialSettings[Name][] };
 
-export const MOST_WORKERS = 60;
-export const MOST_SHARDS = 256;
+export const MAX_WORKERS = 60;
+export const MAX_SHARDS = 256;
 
 /** The server's defaults come first. */
 export function usualChoices(cores: number): Choices {
-  const counts = (most: number, all: number[]) => [...new Set(all.map((n) => Math.min(most, Math.ceil(n))))];
+  const counts = (max: number, all: number[]) => [...new Set(all.map((n) => Math.min(max, Math.ceil(n))))];
   return {
-    workers: counts(MOST_WORKERS, [cores, cores * 0.75, cores / 2, cores / 4, 1]),
-    shards: counts(MOST_SHARDS, [cores, 1, cores * 4]),
+    workers: counts(MAX_WORKERS, [cores, cores * 0.75, cores / 2, cores / 4, 1]),
+    shards: counts(MAX_SHARDS, [cores, 1, cores * 4]),
     'connection-routing': ['slot', 'even'],
     'cross-shard': ['auto', 'ring'],
   };

@@ -8,12 +8,12 @@ import {
   type Choices,
   DURABILITIES,
   type Durability,
-  MOST_SHARDS,
-  MOST_WORKERS,
+  MAX_SHARDS,
+  MAX_WORKERS,
   usualChoices,
 } from './trial-settings.ts';
 import { GOALS } from './verdict.ts';
-import { checkWorkload, MOST, SLOT_USES, USUAL_WORKLOAD, type Workload } from './workload.ts';
+import { checkWorkload, MAX, SLOT_USES, USUAL_WORKLOAD, type Workload } from './workload.ts';
 
 /** These mean what they mean to `skein cli`. */
 const ACCESS_TEXTS = ['user', 'pass', 'cacert', 'cert', 'key', 'sni'];
@@ -25,16 +25,16 @@ const TEXTS = [
 ];
 const FLAGS = ['help', 'machine', ...ACCESS_FLAGS];
 /** With fewer, luck wins every round too often. */
-const LEAST_ROUNDS = 3;
+const MIN_ROUNDS = 3;
 
 type Reader<T> = (text: string, option: string) => T;
 /** The value of an option, if it is given. */
 type Given = <T>(option: string, read: Reader<T>) => T | undefined;
 
-function whole(most: number, least = 1): Reader<number> {
+function whole(max: number, min = 1): Reader<number> {
   return (text, option) => {
-    if (/^\d+$/.test(text) && Number(text) >= least && Number(text) <= most) return Number(text);
-    throw new UsageError(`--${option} takes a whole number from ${least} to ${most}, not '${text}'.`);
+    if (/^\d+$/.test(text) && Number(text) >= min && Number(text) <= max) return Number(text);
+    throw new UsageError(`--${option} takes a whole number from ${min} to ${max}, not '${text}'.`);
   };
 }
 
@@ -74,10 +74,10 @@ function givenIn(args: string[]): Given {
 function workloadChanges(given: Given): Partial<Workload> {
   const all = {
     mix: given('mix', mixOf),
-    valueBytes: given('value-bytes', whole(MOST.valueBytes)),
-    keys: given('keys', whole(MOST.keys)),
-    clients: given('clients', whole(MOST.clients)),
-    pipeline: given('pipeline', whole(MOST.pipeline)),
+    valueBytes: given('value-bytes', whole(MAX.valueBytes)),
+    keys: given('keys', whole(MAX.keys)),
+    clients: given('clients', whole(MAX.clients)),
+    pipeline: given('pipeline', whole(MAX.pipeline)),
     slots: given('slots', oneOf(namesOf(SLOT_USES))),
   };
   const changes = Object.fromEntries(Object.entries(all).filter(([, value]) => value !== undefined));
@@ -105,8 +105,8 @@ function choicesOf(given: Given): Choices {
   const usual = usualChoices(availableParallelism());
   const words = (name: 'connection-routing' | 'cross-shard') => given(name, listOf(oneOf(usual[name]))) ?? usual[name];
   return {
-    workers: given('workers', listOf(whole(MOST_WORKERS))) ?? usual.workers,
-    shards: given('shards', listOf(whole(MOST_SHARDS))) ?? usual.shards,
+    workers: given('workers', listOf(whole(MAX_WORKERS))) ?? usual.workers,
+    shards: given('shards', listOf(whole(MAX_SHARDS))) ?? usual.shards,
     'connection-routing': words('connection-routing'),
     'cross-shard': words('cross-shard'),
   };
@@ -129,7 +129,7 @@ export function parseTuneOptions(args: string[]) {
     fsync: given('fsync', policy),
     comparedFsync: given('compare-fsync', policies) ?? namesOf(DURABILITIES),
     choices: choicesOf(given),
-    rounds: given('rounds', whole(1000, LEAST_ROUNDS)) ?? 5,
+    rounds: given('rounds', whole(1000, MIN_ROUNDS)) ?? 5,
     loadThreads: given('load-threads', whole(256)) ?? USUAL_LOAD_THREADS,
     dir: given('dir', String) ?? tmpdir(),
   };

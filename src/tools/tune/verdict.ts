@@ -13,28 +13,28 @@ export const GOALS = {
 export type Goal = (typeof GOALS)[keyof typeof GOALS];
 
 /** Two processes with the same settings differ by a few percent for as long as they live. */
-const LEAST_CHANGE = 0.05;
+const MIN_CHANGE = 0.05;
 /** One round in this many may disagree. */
 const ROUNDS_PER_EXCEPTION = 8;
 
-const figuresOf = ({ runs }: Trial, { figure }: Goal) => runs.map((run) => run[figure]);
+const statsOf = ({ runs }: Trial, { figure }: Goal) => runs.map((run) => run[figure]);
 
 /** Of the medians: 0.1 is 10 % more than `base`. */
 export function changeOf(trial: Trial, base: Trial, goal: Goal): number {
-  return median(figuresOf(trial, goal)) / median(figuresOf(base, goal)) - 1;
+  return median(statsOf(trial, goal)) / median(statsOf(base, goal)) - 1;
 }
 
 /** Half the range of the runs, as a share of their median. */
 export function spreadOf(trial: Trial, goal: Goal): number {
-  const figures = figuresOf(trial, goal);
-  return (Math.max(...figures) - Math.min(...figures)) / 2 / median(figures);
+  const stats = statsOf(trial, goal);
+  return (Math.max(...stats) - Math.min(...stats)) / 2 / median(stats);
 }
 
 export function verdictOf(trial: Trial, base: Trial, goal: Goal): 'better' | 'worse' | 'unclear' {
   const change = changeOf(trial, base, goal);
-  const others = figuresOf(base, goal);
-  const against = figuresOf(trial, goal).filter((figure, round) => (figure - others[round]) * change <= 0).length;
-  if (!(Math.abs(change) >= LEAST_CHANGE) || against > others.length / ROUNDS_PER_EXCEPTION) return 'unclear';
+  const others = statsOf(base, goal);
+  const against = statsOf(trial, goal).filter((figure, round) => (figure - others[round]) * change <= 0).length;
+  if (!(Math.abs(change) >= MIN_CHANGE) || against > others.length / ROUNDS_PER_EXCEPTION) return 'unclear';
   return change * goal.sign > 0 ? 'better' : 'worse';
 }
 

@@ -30,14 +30,14 @@ export const USUAL_WORKLOAD: Workload = {
   slots: 'all',
 };
 
-export const MOST = { valueBytes: 16 << 20, keys: 100_000_000, clients: 9000, pipeline: 10_000 } as const;
+export const MAX = { valueBytes: 16 << 20, keys: 100_000_000, clients: 9000, pipeline: 10_000 } as const;
 
 /** Throws UsageError. The workload may come from a file, so its types are checked too. */
 export function checkWorkload(workload: Workload): void {
-  for (const [name, most] of Object.entries(MOST)) {
-    const value = workload[name as keyof typeof MOST];
-    if (!Number.isInteger(value) || value < 1 || value > most)
-      throw new UsageError(`${name} must be a whole number from 1 to ${most}.`);
+  for (const [name, max] of Object.entries(MAX)) {
+    const value = workload[name as keyof typeof MAX];
+    if (!Number.isInteger(value) || value < 1 || value > max)
+      throw new UsageError(`${name} must be a whole number from 1 to ${max}.`);
   }
   if (!Object.hasOwn(SLOT_USES, workload.slots)) throw new UsageError('slots must be all, client or one.');
   const mix = Object.entries(workload.mix ?? {});

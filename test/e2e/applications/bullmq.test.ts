@@ -58,9 +58,9 @@ describe('jobs', () => {
     const jobs = queue('many');
     const done: number[] = [];
     let atOnce = 0;
-    let mostAtOnce = 0;
+    let maxAtOnce = 0;
     const work: Processor = async (job) => {
-      mostAtOnce = Math.max(mostAtOnce, ++atOnce);
+      maxAtOnce = Math.max(maxAtOnce, ++atOnce);
       await job.updateProgress(50);
       done.push(job.data.n);
       atOnce--;
@@ -71,8 +71,8 @@ describe('jobs', () => {
     const inBulk = await jobs.addBulk(upTo(800).map((n) => ({ name: 'bulk', data: { n: 200 + n } })));
     await waitUntil('all jobs', async () => (await jobs.getCompletedCount()) === 1000);
     expect(ascending(done)).toEqual(upTo(1000));
-    expect(mostAtOnce).toBeGreaterThan(1);
-    expect(mostAtOnce).toBeLessThanOrEqual(30);
+    expect(maxAtOnce).toBeGreaterThan(1);
+    expect(maxAtOnce).toBeLessThanOrEqual(30);
     for (const { id } of [singly[0], singly[199], inBulk[0], inBulk[799]]) {
       const job = await jobs.getJob(id!);
       expect(job?.returnvalue).toBe(job?.data.n * 2);
@@ -270,12 +270,12 @@ describe('failure', () => {
 
   test('a job whose worker has died is found stalled and done by another one', async () => {
     const jobs = queue('stalled');
-    const taker = new Worker('stalled', null, { connection: connection(), lockDuration: 300 });
-    closers.push(() => taker.close(true));
-    taker.on('error', () => {});
+    const sink = new Worker('stalled', null, { connection: connection(), lockDuration: 300 });
+    closers.push(() => sink.close(true));
+    sink.on('error', () => {});
     await jobs.addBulk(upTo(3).map((n) => ({ name: 's', data: { n } })));
     // taken and never finished, and nobody renews the locks
-    const taken = [await taker.getNextJob('gone-1'), await taker.getNextJob('gone-2')];
+    const taken = [await sink.getNextJob('gone-1'), await sink.getNextJob('gone-2')];
     expect(taken.map((job) => job?.data.n)).toEqual([0, 1]);
     const done: number[] = [];
     const stalled: string[] = [];

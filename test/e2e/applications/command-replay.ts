@@ -19,7 +19,7 @@ const TOLERANCE_MS = 3000;
 type Pair = readonly [stock: RespClient, tested: RespClient];
 
 /** Of the replies, larger integers are remaining times. */
-const LEAST_TIME_MS = 5000;
+const MIN_TIME_MS = 5000;
 
 /** The lines of a reply without lengths, and without the numbers and stream ids that a time may have made. */
 function withoutTimes(reply: string): string[] {
@@ -47,7 +47,7 @@ function sameLines(stock: readonly string[], tested: readonly string[]): boolean
 
 function sameTime(...lines: [string, string]): boolean {
   const [left, right] = lines.map((line) => Number(/^:(\d+)$/.exec(line)?.[1]));
-  return left > LEAST_TIME_MS && Math.abs(left - right) < TOLERANCE_MS;
+  return left > MIN_TIME_MS && Math.abs(left - right) < TOLERANCE_MS;
 }
 
 /** Sets and hashes have no order; of other values it must be the same. */

@@ -1,5 +1,5 @@
 /**
- * Runs every example of docs/guide/embedded.md as a user would: in a folder of its own, with the package as it is built. The folder in an example's name
+ * Runs every example of docs/guide/embedded.md as a user would: in a directory of its own, with the package as it is built. The directory in an example's name
  * says what runs it.
  */
 import { spawnSync } from 'node:child_process';
@@ -18,9 +18,9 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { bundle, bundleForPrograms, writeBundle } from '../../../build.ts';
-import { PROJECT_FOLDER } from '../../support/server-command.ts';
+import { PROJECT_DIRECTORY } from '../../support/server-command.ts';
 
-const guide = readFileSync(join(PROJECT_FOLDER, 'docs/guide/embedded.md'), 'utf8');
+const guide = readFileSync(join(PROJECT_DIRECTORY, 'docs/guide/embedded.md'), 'utf8');
 const examples = [...guide.matchAll(/^```js (\S+)\n([\s\S]*?)^```$/gm)].map(([, name, code]) => ({ name, code }));
 const home = realpathSync(mkdtempSync(join(tmpdir(), 'skein-guide-')));
 const modules = join(home, 'node_modules');
@@ -35,12 +35,12 @@ const OUTPUT: Record<string, string> = {
 
 beforeAll(async () => {
   mkdirSync(join(modules, 'skein'), { recursive: true });
-  for (const name of readdirSync(join(PROJECT_FOLDER, 'node_modules')))
-    symlinkSync(join(PROJECT_FOLDER, 'node_modules', name), join(modules, name));
-  cpSync(join(PROJECT_FOLDER, 'package.json'), join(modules, 'skein/package.json'));
+  for (const name of readdirSync(join(PROJECT_DIRECTORY, 'node_modules')))
+    symlinkSync(join(PROJECT_DIRECTORY, 'node_modules', name), join(modules, name));
+  cpSync(join(PROJECT_DIRECTORY, 'package.json'), join(modules, 'skein/package.json'));
   writeBundle(join(modules, 'skein/dist'), [...(await bundle()), ...(await bundleForPrograms())]);
   writeFileSync(join(home, 'package.json'), '{}');
-  for (const folder of Object.keys(RUNNERS)) mkdirSync(join(home, folder));
+  for (const directory of Object.keys(RUNNERS)) mkdirSync(join(home, directory));
   for (const { name, code } of examples) writeFileSync(join(home, name), code);
 });
 afterAll(() => rmSync(home, { recursive: true, force: true }));
@@ -57,11 +57,11 @@ function run(...args: string[]) {
   return { status, stdout, stderr };
 }
 
-/** By folder: what runs the tests in it. */
-const RUNNERS: Record<string, (folder: string, name: string) => string[]> = {
-  vitest: (folder) => [join(modules, 'vitest/vitest.mjs'), 'run', '--root', folder],
+/** By directory: what runs the tests in it. */
+const RUNNERS: Record<string, (directory: string, name: string) => string[]> = {
+  vitest: (directory) => [join(modules, 'vitest/vitest.mjs'), 'run', '--root', directory],
   node: (_, name) => ['--test', name],
-  jest: (folder) => [join(modules, 'jest/bin/jest.js'), '--rootDir', folder, '--watchman=false'],
+  jest: (directory) => [join(modules, 'jest/bin/jest.js'), '--rootDir', directory, '--watchman=false'],
 };
 
 test.each(examples)('$name', ({ name }) => {

@@ -30,9 +30,9 @@ function exported(path: string): string[] {
   return Object.values(scripts).flatMap(({ content }) => content ?? []);
 }
 
-function luaFiles(folder: string): string[] {
-  const names = readdirSync(folder).filter((name) => name.endsWith('.lua'));
-  return names.map((name) => readFileSync(join(folder, name), 'utf8'));
+function luaFiles(directory: string): string[] {
+  const names = readdirSync(directory).filter((name) => name.endsWith('.lua'));
+  return names.map((name) => readFileSync(join(directory, name), 'utf8'));
 }
 
 const PACKAGES: readonly Package[] = [

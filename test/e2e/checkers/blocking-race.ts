@@ -42,9 +42,9 @@ export async function blockingRace(server: ServerProcess, race: BlockingRace): P
     }
   };
   const clients = await Promise.all(Array.from({ length: consumers }, () => server.connect()));
-  const takers = clients.map(take);
+  const sinks = clients.map(take);
   // whoever waits for them hears of their failures; until then these are no news
-  for (const taker of takers) taker.catch(() => {});
+  for (const sink of sinks) sink.catch(() => {});
   const movers = await Promise.all(fed.flatMap((from, n) => (from === lists[n] ? [] : [move(server, from, lists[n])])));
   const pushed: string[] = [];
   await Promise.all(
@@ -62,7 +62,7 @@ export async function blockingRace(server: ServerProcess, race: BlockingRace): P
   const last = await server.connect();
   await allTaken(last, lists);
   for (let i = 0; i < consumers; i++) await last.call('RPUSH', lists[i % keys], END);
-  await Promise.all(takers);
+  await Promise.all(sinks);
   for (const client of [...clients, last]) client.close();
   const times = new Map<string, number>();
   for (const element of taken) times.set(element, (times.get(element) ?? 0) + 1);

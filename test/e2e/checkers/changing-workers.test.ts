@@ -1,5 +1,5 @@
 /**
- * The races of this folder while shards change their owners and worker threads start and end.
+ * The races of this directory while shards change their owners and worker threads start and end.
  * CHURN_THREADS=200 makes it longer; RACE_SEED repeats a run's commands.
  */
 import { afterEach, expect, test } from 'vitest';

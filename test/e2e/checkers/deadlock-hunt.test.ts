@@ -6,13 +6,13 @@ import { afterEach, expect, test } from 'vitest';
 import { seedOf } from '../../support/property-seed.ts';
 import { serverUnderTest } from '../../support/server-command.ts';
 import { ServerGroup } from '../../support/server-process.ts';
-import { PATIENCE_MS, waitUntil } from '../../support/wait-until.ts';
+import { TIMEOUT_MS, waitUntil } from '../../support/wait-until.ts';
 import { ALL_MONEY, DeadlockHunt, TOKENS } from './deadlock-hunt.ts';
 
 const LONG = process.env['HUNT_SECONDS'] !== undefined;
 const SECONDS = Number(process.env['HUNT_SECONDS'] ?? 3);
 const SEED = seedOf('HUNT_SEED');
-const LEAST = { requests: SECONDS * 100, handedOver: SECONDS * 10, snapshots: 1 };
+const MIN = { requests: SECONDS * 100, handedOver: SECONDS * 10, snapshots: 1 };
 
 const servers = new ServerGroup();
 afterEach(() => servers.removeAll());
@@ -40,8 +40,8 @@ test.each(shapes)(
     const result = await new DeadlockHunt(server, {
       seconds: SECONDS,
       seed: SEED,
-      least: LEAST,
-      stallMs: PATIENCE_MS,
+      min: MIN,
+      stallMs: TIMEOUT_MS,
     }).run();
     expect(result.replies).toBe(result.requests);
     expect([...result.sums]).toEqual([ALL_MONEY]);

@@ -18,7 +18,7 @@ import type { Roll } from './list-append-clients.ts';
 export interface Hunt {
   readonly seconds: number;
   /** On a slow machine the hunt takes longer, until it has done this much. */
-  readonly least: Pick<HuntResult, 'requests' | 'handedOver' | 'snapshots'>;
+  readonly min: Pick<HuntResult, 'requests' | 'handedOver' | 'snapshots'>;
   readonly seed: number;
   /** A reply that takes longer is a stall. */
   readonly stallMs: number;
@@ -65,9 +65,9 @@ export class DeadlockHunt {
     await this.ask(control, ['MSET', ...ACCOUNTS.flatMap((account) => [account, EACH])]);
     for (const [i, token] of TOKENS.entries()) await this.ask(control, ['RPUSH', LISTS[i], token]);
     this.endsAt = performance.now() + this.plan.seconds * 1000;
-    const takers = this.start(CLIENTS.tokens, (client, roll) => this.passTokens(client, roll));
+    const sinks = this.start(CLIENTS.tokens, (client, roll) => this.passTokens(client, roll));
     // their failures end the others, and are heard of below
-    for (const taker of takers) taker.catch(() => {});
+    for (const sink of sinks) sink.catch(() => {});
     await Promise.all([
       ...this.start(CLIENTS.money, (client, roll) => this.moveMoney(client, roll)),
       ...this.start(CLIENTS.noise, (client, roll) => this.makeNoise(client, roll)),
@@ -75,7 +75,7 @@ export class DeadlockHunt {
       ...this.start(1, (client) => this.snapshots(client)),
     ]);
     for (let i = 0; i < CLIENTS.tokens; i++) await this.ask(control, ['RPUSH', LISTS[i % LISTS.length], END]);
-    await Promise.all(takers);
+    await Promise.all(sinks);
     await this.lookAround(control);
     for (const client of this.clients) client.close();
     return this.result;
@@ -83,8 +83,8 @@ export class DeadlockHunt {
 
   private get goesOn(): boolean {
     const { requests, handedOver, snapshots } = this.result;
-    const { least } = this.plan;
-    const isEnough = requests >= least.requests && handedOver >= least.handedOver && snapshots >= least.snapshots;
+    const { min } = this.plan;
+    const isEnough = requests >= min.requests && handedOver >= min.handedOver && snapshots >= min.snapshots;
     return !this.failed && (!isEnough || performance.now() < this.endsAt);
   }
 
@@ -254,15 +254,15 @@ async function describeStall(server: ServerProcess): Promise<string> {
 }
 
 function threadStates(pid: number): string[] {
-  const folder = `/proc/${pid}/task`;
+  const directory = `/proc/${pid}/task`;
   const read = (thread: string, file: string): string => {
     try {
-      return readFileSync(`${folder}/${thread}/${file}`, 'latin1').trim().replaceAll('\n', ' < ');
+      return readFileSync(`${directory}/${thread}/${file}`, 'latin1').trim().replaceAll('\n', ' < ');
     } catch (error) {
       return String((error as NodeJS.ErrnoException).code);
     }
   };
-  return readdirSync(folder).map((thread) => {
+  return readdirSync(directory).map((thread) => {
     const stat = read(thread, 'stat').split(') ')[1]?.split(' ') ?? [];
     return `${thread} ${read(thread, 'comm')} ${stat[0]} cpu ${stat[11]}+${stat[12]} ${read(thread, 'wchan')} ${read(thread, 'stack')}`;
   });

@@ -7,7 +7,7 @@ import { createClient } from 'redis';
 import { decodeReply } from '../../support/reply-reader.ts';
 import { type Command, frame, type RespClient } from '../../support/resp-client.ts';
 import type { ServerProcess } from '../../support/server-process.ts';
-import { PATIENCE_MS, within } from '../../support/wait-until.ts';
+import { TIMEOUT_MS, within } from '../../support/wait-until.ts';
 
 const DATABASE = 3;
 
@@ -46,7 +46,7 @@ const CLIENTS: Record<string, (server: ServerProcess, key: string) => Promise<Co
     return { count: (times) => Promise.all(repeat(times, () => client.incr(key))), close: () => client.disconnect() };
   },
   async 'node-redis'({ port }, key) {
-    const socket = { port, host: '127.0.0.1', reconnectStrategy: false, connectTimeout: PATIENCE_MS } as const;
+    const socket = { port, host: '127.0.0.1', reconnectStrategy: false, connectTimeout: TIMEOUT_MS } as const;
     const client = await createClient({ socket, database: DATABASE, RESP: 3 })
       .on('error', () => {})
       .connect();
@@ -78,11 +78,11 @@ async function movesOf(client: RespClient): Promise<number> {
   return Number(moves[1]);
 }
 
-/** Runs until the server has made `moves` moves. Throws at the first wrong reply, and if one takes longer than `patienceMs`. */
+/** Runs until the server has made `moves` moves. Throws at the first wrong reply, and if one takes longer than `timeoutMs`. */
 export async function moveRace(
   server: ServerProcess,
   moves: number,
-  patienceMs = PATIENCE_MS,
+  timeoutMs = TIMEOUT_MS,
   kinds = Object.keys(CLIENTS),
 ): Promise<void> {
   const named = kinds.flatMap((kind) =>
@@ -92,8 +92,8 @@ export async function moveRace(
   const admin = await server.connect();
   let isOver = false;
   const shuffle = async (): Promise<void> => {
-    while (!isOver && (await within('INFO', movesOf(admin), patienceMs)) < moves)
-      await within('the shuffle', admin.must('DEBUG', 'SHUFFLE-CLIENTS'), patienceMs);
+    while (!isOver && (await within('INFO', movesOf(admin), timeoutMs)) < moves)
+      await within('the shuffle', admin.must('DEBUG', 'SHUFFLE-CLIENTS'), timeoutMs);
     isOver = true;
   };
   const counting = clients.flatMap((counter) => {
@@ -102,7 +102,7 @@ export async function moveRace(
     return repeat(3, async () => {
       for (let round = 0; !isOver; round++) {
         const expected = repeat(1 + (round % 7), () => ++counter.sent);
-        const replies = await within(key, client.count(expected.length), patienceMs);
+        const replies = await within(key, client.count(expected.length), timeoutMs);
         if (String(replies) !== String(expected)) throw new Error(`${key} got ${replies}, not ${expected}`);
       }
     });

@@ -13,7 +13,7 @@ import { type GroupRead, lostTokens, tornReads } from './torn-reads.ts';
 const ROUNDS = Number(process.env['RACE_ROUNDS'] ?? 1);
 const SEED = seedOf('RACE_SEED');
 /** Without two operations at once nothing was tested. */
-const LEAST_OVERLAPS = 50;
+const MIN_OVERLAPS = 50;
 const LONG_VALUE_BYTES = 200_000;
 
 const servers = new ServerGroup();
@@ -34,7 +34,7 @@ describe.each(shapes)(`$workers workers, cross-shard $crossShard (seed ${SEED})`
       const keys = [1, 2, 3].map((n) => `single:${round}:${n}`);
       const plan = { clients: 6, pipelines: 40, depth: 4, seed: SEED + round, command: singleKeyCommand(keys) };
       const { operations } = await race(server, plan);
-      expect(overlaps(operations)).toBeGreaterThan(LEAST_OVERLAPS);
+      expect(overlaps(operations)).toBeGreaterThan(MIN_OVERLAPS);
       expectLinearizable(operations);
     }
   });
@@ -44,7 +44,7 @@ describe.each(shapes)(`$workers workers, cross-shard $crossShard (seed ${SEED})`
       const keys = [1, 2].map((n) => `long:${round}:${n}`);
       const command = longValueCommand(keys, LONG_VALUE_BYTES);
       const { operations } = await race(server, { clients: 5, pipelines: 30, depth: 2, seed: SEED + round, command });
-      expect(overlaps(operations)).toBeGreaterThan(LEAST_OVERLAPS);
+      expect(overlaps(operations)).toBeGreaterThan(MIN_OVERLAPS);
       expectLinearizable(operations);
     }
   });
@@ -63,7 +63,7 @@ describe.each(shapes)(`$workers workers, cross-shard $crossShard (seed ${SEED})`
       const keys = [1, 2, 3, 4].map((n) => `group:${round}:${n}`);
       const plan = { clients: 5, pipelines: 40, depth: 3, seed: SEED + round, command: groupCommand(keys) };
       const { operations } = await race(server, plan);
-      expect(overlaps(operations)).toBeGreaterThan(LEAST_OVERLAPS);
+      expect(overlaps(operations)).toBeGreaterThan(MIN_OVERLAPS);
       expectLinearizable(operations, () => 'group');
     }
   });

@@ -15,7 +15,7 @@ const SEED = seedOf('RACE_SEED');
 const ACCOUNTS = 8;
 const EACH = 1000;
 /** Scripts that reached for a busy shard are rare where the machine is idle: more rounds, until there were some. */
-const MOST_ROUNDS = 50;
+const MAX_ROUNDS = 50;
 
 const servers = new ServerGroup();
 afterAll(() => servers.removeAll());
@@ -45,7 +45,7 @@ describe.each(shapes)(`$workers workers, cross-shard $crossShard (seed ${SEED})`
 
   test('scripts and transactions have one order that agrees with time', async () => {
     for (let round = 0; round === 0 || (await takenBack(server)) === 0; round++) {
-      expect(round, 'rounds without a script that was taken back').toBeLessThan(MOST_ROUNDS);
+      expect(round, 'rounds without a script that was taken back').toBeLessThan(MAX_ROUNDS);
       const plan = { clients: 8, transactions: TRANSACTIONS, lists: 6, prefix: `list:${round}`, seed: SEED + round };
       const history = await scriptRace(server, plan);
       expect(checkListAppend(history)).toEqual([]);
@@ -62,7 +62,7 @@ describe.each(shapes)(`$workers workers, cross-shard $crossShard (seed ${SEED})`
     const statements = await scriptBank(server, { clients: 8, transactions: TRANSACTIONS, accounts, seed: SEED });
     expect(statements.length).toBeGreaterThan(TRANSACTIONS / 5);
     expect(new Set(statements.map(({ sum }) => sum))).toEqual(new Set([ACCOUNTS * EACH]));
-    expect(statements.reduce((least, one) => Math.min(least, one.least), EACH)).toBeGreaterThanOrEqual(0);
+    expect(statements.reduce((min, one) => Math.min(min, one.min), EACH)).toBeGreaterThanOrEqual(0);
   });
 
   test('what the journal says is what was there', async () => {

@@ -230,7 +230,7 @@ return {sum, least}`;
 export interface Statement {
   readonly sum: number;
   /** What the poorest account had. */
-  readonly least: number;
+  readonly min: number;
 }
 
 export interface Bank {
@@ -281,9 +281,9 @@ async function statement(connection: RespClient, roll: Roll, accounts: readonly 
   ];
   const way = roll(calls.length + 1);
   if (way < calls.length) {
-    const [sum, least] = (await connection.must(...calls[way])) as number[];
-    return { sum, least };
+    const [sum, min] = (await connection.must(...calls[way])) as number[];
+    return { sum, min };
   }
   const has = ((await connection.must('MGET', ...accounts)) as Reply[]).map(Number);
-  return { sum: has.reduce((a, b) => a + b, 0), least: Math.min(...has) };
+  return { sum: has.reduce((a, b) => a + b, 0), min: Math.min(...has) };
 }

@@ -13,7 +13,7 @@ interface Outcome {
   readonly output: Reply;
 }
 
-const INT64 = { least: -(2n ** 63n), most: 2n ** 63n - 1n };
+const INT64 = { min: -(2n ** 63n), max: 2n ** 63n - 1n };
 const NOT_INTEGER = new ReplyError('ERR value is not an integer or out of range');
 const NO_SUCH_KEY = new ReplyError('ERR no such key');
 
@@ -29,7 +29,7 @@ function without(state: State, keys: readonly string[]): State {
 
 function increment(state: State, key: string): Outcome {
   const now = state.get(key) ?? '0';
-  const valid = /^(0|-?[1-9][0-9]{0,18})$/.test(now) && BigInt(now) < INT64.most && BigInt(now) >= INT64.least;
+  const valid = /^(0|-?[1-9][0-9]{0,18})$/.test(now) && BigInt(now) < INT64.max && BigInt(now) >= INT64.min;
   if (!valid) return { state, output: NOT_INTEGER };
   const sum = BigInt(now) + 1n;
   const output = Number.isSafeInteger(Number(sum)) ? Number(sum) : sum;

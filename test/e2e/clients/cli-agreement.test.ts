@@ -155,7 +155,7 @@ describeWith(['redis-cli'], 'skein cli and redis-cli agree about', () => {
   ])('%s', (_, args, input) => expectAgreement(args, input));
 
   test('keys and arguments of a script', async () => {
-    const script = join(server.folder, 'script.lua');
+    const script = join(server.directory, 'script.lua');
     writeFileSync(script, 'return {KEYS, ARGV}');
     await expectAgreement(['--no-raw', '--eval', script, 'k1', 'k2', ',', 'a1']);
     await expectAgreement(['--no-raw', '--eval', script]);

@@ -21,7 +21,7 @@ afterAll(() => servers.removeAll());
 
 async function open(): Promise<TerminalProgram> {
   const args = [...SKEIN.args, 'cli', '-p', String(server.port)];
-  const program = new TerminalProgram(process.execPath, args, { HOME: server.folder });
+  const program = new TerminalProgram(process.execPath, args, { HOME: server.directory });
   programs.push(program);
   await program.shows(`127.0.0.1:${server.port}> `);
   return program;
@@ -92,7 +92,7 @@ describeWith(['python3'], 'skein cli on a terminal', () => {
     first.kill();
     const second = await open();
     await second.type(UP, 'echo remembered');
-    const file = readFileSync(join(server.folder, '.rediscli_history'), 'utf8');
+    const file = readFileSync(join(server.directory, '.rediscli_history'), 'utf8');
     expect(file).toContain('echo remembered\n');
     expect(file).not.toMatch(/auth|requirepass/);
   });

@@ -50,7 +50,7 @@ describe.skipIf(isStock).each(SHAPES)('a pipeline of big replies, reader $reader
       i % 100 === 0 ? frame(['SET', 'big', String(i % 7).repeat(BIG)]) : frame(['GET', 'big']),
     );
     client.send(Buffer.concat(commands));
-    let most = 0;
+    let max = 0;
     let ran = -1;
     await waitUntil(
       'it stands still with output owed',
@@ -58,13 +58,13 @@ describe.skipIf(isStock).each(SHAPES)('a pipeline of big replies, reader $reader
         const had = ran;
         ran = Number(/total_commands_processed:(\d+)/.exec(String(await other.must('INFO', 'stats')))?.[1]);
         const owed = Number((await shown(other, 'slow'))?.get('omem'));
-        most = Math.max(most, owed);
+        max = Math.max(max, owed);
         return owed > MIB / 2 && ran - had <= 2;
       },
       10_000,
       100,
     );
-    expect(most).toBeLessThan(4 * MIB);
+    expect(max).toBeLessThan(4 * MIB);
     client.resume();
     for (let i = 0; i < 200; i++) {
       const reply = decodeReply(await client.nextReply());

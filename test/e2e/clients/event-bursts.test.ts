@@ -39,13 +39,13 @@ test.each<[string, string, Command | null]>([
   ['a client that tracks a prefix', CHANGES, ['CLIENT', 'TRACKING', 'ON', 'BCAST', 'PREFIX', 'kk']],
   ['a monitor', CHANGES, ['MONITOR']],
   ['a subscriber of messages', MESSAGES, ['SUBSCRIBE', 'burst']],
-])('bystanders get what they asked for when %s wants the burst', async (_, script, wish) => {
+])('bystanders get what they asked for when %s wants the burst', async (_, script, request) => {
   const writer = await connectWith();
   const idle = await connectWith(['SUBSCRIBE', 'news']);
   const subscriber = await connectWith(['SUBSCRIBE', '__keyspace@0__:other']);
   const broadcast = await connectWith(['CLIENT', 'TRACKING', 'ON', 'BCAST', 'PREFIX', 'other']);
   const caching = await connectWith(['CLIENT', 'TRACKING', 'ON'], ['GET', 'unchanged']);
-  const wanting = wish === null ? null : await connectWith(wish);
+  const wanting = request === null ? null : await connectWith(request);
   wanting?.pause();
   await writer.must('EVAL', script, 1, KEY);
   const bystanders = [idle, subscriber, broadcast, caching];

@@ -25,7 +25,7 @@ describe('ways in', () => {
     const server = await startShape(servers, SHAPES[0], {
       options: { unixsocket: 'server.sock', unixsocketperm: 700 },
     });
-    const path = join(server.folder, 'server.sock');
+    const path = join(server.directory, 'server.sock');
     const [unix, tcp] = [await RespClient.connect(path), await server.connect()];
     expect(await unix.call('SET', 'k', 'v')).toBe('OK');
     expect(await tcp.call('GET', 'k')).toBe('v');
@@ -56,7 +56,7 @@ describe('ways in', () => {
 
   test('a port that is taken ends the start with a line that says so', async () => {
     const first = await start({ pidfile: 'server.pid' });
-    const pidfile = join(first.folder, 'server.pid');
+    const pidfile = join(first.directory, 'server.pid');
     const second = await ServerProcess.spawn({ command, port: first.port, options: { pidfile } });
     servers.add(second);
     expect((await second.exit()).code).toBe(1);
@@ -112,8 +112,8 @@ describe('ways out', () => {
     const server = await start({ save: '3600 1' });
     const client = await server.connect();
     await client.must('SET', 'kept', 'yes');
-    // no file can take the place of a folder that is not empty
-    const place = join(server.folder, 'dump.rdb');
+    // no file can take the place of a directory that is not empty
+    const place = join(server.directory, 'dump.rdb');
     mkdirSync(join(place, 'in-the-way'), { recursive: true });
     server.signal('SIGTERM');
     await waitUntil('a refusal', async () => server.log().includes("can't exit"));

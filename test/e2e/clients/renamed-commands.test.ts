@@ -106,7 +106,7 @@ describeWith([STOCK.program], 'rename-command', () => {
     for (const command of COMMANDS) await client.call(...command);
     const theirs = await dumpOf(redis);
     await redis.kill();
-    const heir = await servers.start({ command: SKEIN, config: CONFIG, options, folder: redis.folder });
+    const heir = await servers.start({ command: SKEIN, config: CONFIG, options, directory: redis.directory });
     expect((await dumpOf(heir)).map(([key]) => key)).toEqual(theirs.map(([key]) => key));
   });
 
@@ -114,11 +114,11 @@ describeWith([STOCK.program], 'rename-command', () => {
     ['rename-command FLUSHAL ""', "there is no command 'FLUSHAL'"],
     ['rename-command KEYS get', "there is a command 'get' already"],
     ['rename-command CONFIG Host:', "'Host:' is how HTTP requests begin"],
-  ])('%s stops the start with one line', async (line, problem) => {
+  ])('%s stops the start with one line', async (line, errorText) => {
     const config = `rename-command keys kk\nrename-command kk KEYS\n${line}\n`;
     const server = servers.add(await ServerProcess.spawn({ command: SKEIN, config }));
     expect((await server.exit()).code).toBe(1);
     expect(server.log()).toMatch(/^\S+server\.conf, line 3: 'rename-command' cannot be obeyed: [^\n]+\.\n$/);
-    expect(server.log()).toContain(problem);
+    expect(server.log()).toContain(errorText);
   });
 });

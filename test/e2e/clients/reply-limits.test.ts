@@ -129,7 +129,7 @@ describe('with a password and a full cache', () => {
   }
 
   test.each(['TCP', 'Unix'])('a stranger who sends and never reads is closed: %s', async (kind) => {
-    const stranger = await RespClient.connect(kind === 'TCP' ? server.port : join(server.folder, 'socket'));
+    const stranger = await RespClient.connect(kind === 'TCP' ? server.port : join(server.directory, 'socket'));
     stranger.pause();
     stranger.send('PING\r\n'.repeat(2 * MIB));
     await stranger.closed;

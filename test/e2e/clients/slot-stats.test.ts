@@ -19,7 +19,7 @@ beforeAll(async () => {
 });
 beforeEach(() => client.pipeline([['FLUSHALL'], ['CONFIG', 'RESETSTAT']]));
 
-type Rows = [slot: number, figures: Map<string, number>][];
+type Rows = [slot: number, counts: Map<string, number>][];
 const stats = async (...words: Command) => (await client.must('CLUSTER', 'SLOT-STATS', ...words)) as Rows;
 
 async function repeat(times: number, commands: Command[]): Promise<void> {
@@ -62,10 +62,10 @@ test.each(['auto', 'ring'])(
     await client.must('CONFIG', 'SET', 'cross-shard', 'auto');
     const rows = await stats('ORDERBY', 'cpu-usec', 'LIMIT', 2);
     expect(new Set(rows.map(([slot]) => slot))).toEqual(new Set([SLOT_OF.a, SLOT_OF.b]));
-    for (const [, figures] of rows) {
-      const calls = figures.get('network-bytes-out')! / '_\r\n'.length;
+    for (const [, counts] of rows) {
+      const calls = counts.get('network-bytes-out')! / '_\r\n'.length;
       expect(Math.abs(calls / (mode === 'ring' ? 10_000 : 40_000) - 1)).toBeLessThan(0.7);
-      expect(figures.get('network-bytes-in')).toBe(calls * '*2\r\n$3\r\nGET\r\n$1\r\na\r\n'.length);
+      expect(counts.get('network-bytes-in')).toBe(calls * '*2\r\n$3\r\nGET\r\n$1\r\na\r\n'.length);
     }
   },
 );
@@ -74,7 +74,7 @@ test('many keys are counted in steps, and at once inside EXEC and scripts', asyn
   await client.must('DEBUG', 'POPULATE', 20_000);
   await client.must('DEBUG', 'POPULATE', 5000, '{b}');
   const all = await stats('SLOTSRANGE', 0, 16383);
-  expect(all.reduce((sum, [, figures]) => sum + figures.get('key-count')!, 0)).toBe(25_000);
+  expect(all.reduce((sum, [, counts]) => sum + counts.get('key-count')!, 0)).toBe(25_000);
   const top = ['CLUSTER', 'SLOT-STATS', 'ORDERBY', 'key-count', 'LIMIT', 1];
   const script = ['EVAL', 'return redis.call(unpack(ARGV))[1][1]', 0, ...top];
   const rows = [all[SLOT_OF.b]];

@@ -7,7 +7,7 @@ import type { Reply } from '../../support/reply-reader.ts';
 import type { RespClient } from '../../support/resp-client.ts';
 import { serverUnderTest } from '../../support/server-command.ts';
 import { ServerGroup } from '../../support/server-process.ts';
-import { PATIENCE_MS, waitUntil } from '../../support/wait-until.ts';
+import { TIMEOUT_MS, waitUntil } from '../../support/wait-until.ts';
 import { CachingClient } from './caching-client.ts';
 
 const servers = new ServerGroup();
@@ -65,7 +65,7 @@ describe.each(['auto', 'ring'])('client-side caching, cross-shard %s', (crossSha
       for (const reader of readers) for (let n = random(4); n >= 0; n--) reader.get(KEYS[random(KEYS.length)]);
       return readers.reduce((sum, reader) => sum + reader.invalidations, 0) > INVALIDATIONS;
     };
-    await waitUntil('enough invalidations', readOn, 3 * PATIENCE_MS, 0);
+    await waitUntil('enough invalidations', readOn, 3 * TIMEOUT_MS, 0);
     reading = false;
     await Promise.all(writing);
     await waitUntil('all answers', () => readers.every((reader) => reader.owed === 0));

@@ -19,13 +19,13 @@ import { waitUntil } from '../../support/wait-until.ts';
 
 const SMALL: Workload = { ...USUAL_WORKLOAD, keys: 70, clients: 5, pipeline: 8 };
 const generator = new LoadGenerator(2);
-const folder = mkdtempSync(join(tmpdir(), 'skein-test-'));
+const directory = mkdtempSync(join(tmpdir(), 'skein-test-'));
 const authority = makeCertificate('authority');
-const ca = writeCertificate(folder, authority).cert;
-const { cert, key } = writeCertificate(folder, makeCertificate('server', authority));
+const ca = writeCertificate(directory, authority).cert;
+const { cert, key } = writeCertificate(directory, makeCertificate('server', authority));
 afterAll(async () => {
   await generator.close();
-  rmSync(folder, { recursive: true });
+  rmSync(directory, { recursive: true });
 });
 
 function against(command: ServerCommand): void {

@@ -9,20 +9,20 @@ import { SKEIN } from '../../support/server-command.ts';
 import { ServerProcess } from '../../support/server-process.ts';
 import { waitUntil } from '../../support/wait-until.ts';
 
-let folder: string;
+let directory: string;
 let child: ChildProcess;
 beforeEach(() => {
-  folder = mkdtempSync(join(tmpdir(), 'skein-test-'));
-  writeFileSync(join(folder, 'dump.rdb'), 'mine');
+  directory = mkdtempSync(join(tmpdir(), 'skein-test-'));
+  writeFileSync(join(directory, 'dump.rdb'), 'mine');
 });
 afterEach(() => {
   child.kill('SIGKILL');
-  rmSync(folder, { recursive: true });
+  rmSync(directory, { recursive: true });
 });
 
 async function tune(line: string): Promise<{ status: number; text: string }> {
   child = spawn(SKEIN.program, [...SKEIN.args, 'tune', '--dir', '.', ...line.split(' ')], {
-    cwd: folder,
+    cwd: directory,
     env: { PATH: '' },
   });
   let text = '';
@@ -32,8 +32,8 @@ async function tune(line: string): Promise<{ status: number; text: string }> {
 }
 
 function expectUntouched(): void {
-  expect(readdirSync(folder)).toEqual(['dump.rdb']);
-  expect(readFileSync(join(folder, 'dump.rdb'), 'utf8')).toBe('mine');
+  expect(readdirSync(directory)).toEqual(['dump.rdb']);
+  expect(readFileSync(join(directory, 'dump.rdb'), 'utf8')).toBe('mine');
 }
 
 test('measures a saved workload, and a server starts with the lines', async () => {
@@ -47,7 +47,7 @@ test('measures a saved workload, and a server starts with the lines', async () =
   expect(text).toMatch(/LPUSH 75 %, RPOP 25 %.* 3 clients.*a sync takes/s);
   expect(text.match(/^ +[12] +2 +slot +auto +always +[\d,.]+\*?( +\d+\.\d\d){3} /gm)?.length).toBeGreaterThanOrEqual(2);
   expect(text).toContain('The time did not suffice for');
-  rmSync(join(folder, 'load.json'));
+  rmSync(join(directory, 'load.json'));
   expectUntouched();
   const config = text.split('For the configuration file\n')[1];
   expect(config).toMatch(/^ +workers [12]$/m);

@@ -80,8 +80,8 @@ describe('users in files', () => {
   });
 
   test('ACL SAVE and LOAD; a file with errors changes nothing, and stops a start', async () => {
-    const folder = await servers.start({ command: SKEIN }).then(({ folder }) => folder);
-    const path = join(folder, 'users.acl');
+    const directory = await servers.start({ command: SKEIN }).then(({ directory }) => directory);
+    const path = join(directory, 'users.acl');
     writeFileSync(path, 'user default on nopass ~* &* +@all\nuser u on >x ~* +@all\n');
     const server = await servers.start({ command: SKEIN, options: { aclfile: path } });
     const admin = await server.connect();

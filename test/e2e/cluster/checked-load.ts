@@ -5,7 +5,7 @@
 
 import { type Reply, ReplyError } from '../../support/reply-reader.ts';
 import { type Command, ConnectionLost } from '../../support/resp-client.ts';
-import { PATIENCE_MS, pauseFor, waitUntil, within } from '../../support/wait-until.ts';
+import { pauseFor, TIMEOUT_MS, waitUntil, within } from '../../support/wait-until.ts';
 import { dice, groupCommand, singleKeyCommand } from '../checkers/concurrent-clients.ts';
 import { expectLinearizable, History } from '../checkers/history.ts';
 import { isRefusal, RoutingClient, tagOfSlot } from './routing-client.ts';
@@ -54,19 +54,19 @@ export class CheckedLoad {
   /** Waits until the cluster has answered this many more commands. */
   async progress(commands: number): Promise<void> {
     const goal = this.answered + commands;
-    await waitUntil('the clients go on', () => this.failure !== null || this.answered >= goal, PATIENCE_MS, 1);
+    await waitUntil('the clients go on', () => this.failure !== null || this.answered >= goal, TIMEOUT_MS, 1);
     if (this.failure) throw this.failure;
   }
 
   /** The master of these slots may fail. Their strings rest, and a push must survive only if WAIT has confirmed it. */
   async endanger(slots: readonly number[]): Promise<void> {
     this.endangered = slots;
-    await within('open commands', Promise.all(this.steps), PATIENCE_MS);
+    await within('open commands', Promise.all(this.steps), TIMEOUT_MS);
   }
 
   async stop(): Promise<void> {
     this.isOver = true;
-    await within('the last replies', Promise.all(this.loops), PATIENCE_MS);
+    await within('the last replies', Promise.all(this.loops), TIMEOUT_MS);
   }
 
   /** Ends the clients, reads all keys, and throws at the first broken promise. */

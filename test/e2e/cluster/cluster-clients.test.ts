@@ -9,7 +9,7 @@ import { describeWith } from '../../support/describe-with.ts';
 import type { RespClient } from '../../support/resp-client.ts';
 import { run } from '../../support/run-program.ts';
 import { ServerGroup } from '../../support/server-process.ts';
-import { PATIENCE_MS, waitUntil } from '../../support/wait-until.ts';
+import { TIMEOUT_MS, waitUntil } from '../../support/wait-until.ts';
 import { connectMasters, forwarded, HOST, KEYS, startPorted, sum } from './ported-server.ts';
 
 const servers = new ServerGroup();
@@ -26,7 +26,7 @@ afterAll(() => servers.removeAll());
 
 function ioredisCluster(): Cluster {
   const cluster = new Cluster([{ host: HOST, port }], {
-    slotsRefreshTimeout: PATIENCE_MS,
+    slotsRefreshTimeout: TIMEOUT_MS,
     redisOptions: { maxRetriesPerRequest: null },
   });
   onTestFinished(() => cluster.disconnect());

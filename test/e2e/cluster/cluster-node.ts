@@ -107,12 +107,12 @@ export class ClusterNode {
     return (await this.info('replication'))['role'] === 'master';
   }
 
-  /** kill -9. The folder stays. */
+  /** kill -9. The directory stays. */
   async kill(): Promise<void> {
     await this.server.kill();
   }
 
-  /** Starts a new process on the same folder and port. The old one must have ended. */
+  /** Starts a new process on the same directory and port. The old one must have ended. */
   async restart(changes: Partial<StartOptions> = {}): Promise<void> {
     this.server = this.servers.add(await this.server.restart(changes));
     this.client = await connectTo(this.address);

@@ -6,7 +6,7 @@ import { createCluster as createCluster6 } from 'redis-6';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { serverUnderTest } from '../../support/server-command.ts';
 import { ServerGroup } from '../../support/server-process.ts';
-import { PATIENCE_MS } from '../../support/wait-until.ts';
+import { TIMEOUT_MS } from '../../support/wait-until.ts';
 import { LibraryWriters } from '../server/library-writers.ts';
 import { tagOfSlot } from './routing-client.ts';
 import { TestCluster } from './test-cluster.ts';
@@ -25,7 +25,7 @@ const addresses = () => cluster.nodes.map(({ host, port }) => ({ host, port }));
 
 function ioredis(): Cluster {
   const options = {
-    slotsRefreshTimeout: PATIENCE_MS,
+    slotsRefreshTimeout: TIMEOUT_MS,
     maxRedirections: 1000,
     redisOptions: { maxRetriesPerRequest: null },
   };
@@ -108,7 +108,7 @@ test('the slot moves key by key', async () => {
     target.port,
     '',
     0,
-    PATIENCE_MS,
+    TIMEOUT_MS,
     'KEYS',
     ...[...writers.acknowledged.keys()].filter((key) => key !== JOBS),
   );

@@ -50,7 +50,7 @@ test('a replica continues after a restart, and CONFIG REWRITE does not store its
   await cluster.inSync(replica, master);
   expect(await master.info('stats')).toMatchObject({ sync_full: '0' });
   await replica.must('CONFIG', 'REWRITE');
-  expect(readFileSync(`${replica.server.folder}/server.conf`, 'utf8')).not.toContain('replicaof');
+  expect(readFileSync(`${replica.server.directory}/server.conf`, 'utf8')).not.toContain('replicaof');
 });
 
 test('a master with one stuck worker is replaced', async () => {

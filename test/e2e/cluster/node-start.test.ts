@@ -10,7 +10,7 @@ const servers = new ServerGroup();
 afterEach(() => servers.removeAll());
 
 /** Returns the log of a start that must fail. */
-async function refusal(options: Options, place: { folder?: string } = {}): Promise<string> {
+async function refusal(options: Options, place: { directory?: string } = {}): Promise<string> {
   const start = { command: SKEIN, options: { 'cluster-enabled': 'yes', workers: 1, ...options }, ...place };
   const server = servers.add(await ServerProcess.spawn(start));
   expect((await server.exit()).code).toBe(1);
@@ -26,9 +26,9 @@ test('settings that make no node stop the start', async () => {
 
 test('the file belongs to one node, survives kill -9, and is never replaced if it is damaged', async () => {
   const [node] = await new TestCluster(servers).startNodes([SKEIN]);
-  const { folder } = node.server;
-  const path = `${folder}/nodes.conf`;
-  expect(await refusal({}, { folder })).toContain('already used by a different node');
+  const { directory } = node.server;
+  const path = `${directory}/nodes.conf`;
+  expect(await refusal({}, { directory })).toContain('already used by a different node');
   expect(await refusal({ 'cluster-port': node.busPort })).toContain(`Failed listening on port ${node.busPort}`);
 
   await node.must('CLUSTER', 'SET-CONFIG-EPOCH', 7);
@@ -38,14 +38,14 @@ test('the file belongs to one node, survives kill -9, and is never replaced if i
   expect(await node.view()).toMatchObject([{ id: node.id, epoch: 7, slots: ['5-6', '9'] }]);
 
   // a change that cannot be stored is not acknowledged
-  mkdirSync(`${folder}/temp-nodes.conf`);
+  mkdirSync(`${directory}/temp-nodes.conf`);
   await expect(node.call('CLUSTER', 'ADDSLOTS', 10)).rejects.toThrow();
   expect((await node.server.exit()).code).toBe(1);
   expect(node.server.log()).toContain("can't update cluster config file");
 
   const damaged = readFileSync(path, 'latin1').slice(0, 60);
   writeFileSync(path, damaged);
-  expect(await refusal({}, { folder })).toContain('nodes.conf cannot be used');
+  expect(await refusal({}, { directory })).toContain('nodes.conf cannot be used');
   expect(readFileSync(path, 'latin1')).toBe(damaged);
 });
 
@@ -58,14 +58,14 @@ test('a standalone server becomes a node with the slots of its keys, if they are
     ['SET', 'c', 3],
   ]);
   await first.kill();
-  expect(await refusal(options, { folder: first.folder })).toContain('DB different than DB 0');
+  expect(await refusal(options, { directory: first.directory })).toContain('DB different than DB 0');
 
   const second = servers.add(await first.restart());
   await (await second.connect()).pipeline([['SELECT', 3], ['FLUSHDB']]);
   await second.kill();
   const node = await servers.start({
     command: SKEIN,
-    folder: first.folder,
+    directory: first.directory,
     options: { ...options, 'cluster-enabled': 'yes' },
   });
   expect(await (await node.connect()).must('CLUSTER', 'NODES')).toMatch(/ connected 3300 15495\n$/);

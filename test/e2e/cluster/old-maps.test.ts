@@ -6,7 +6,7 @@ import { slotOf } from '../../../src/storage/keyspace/slot.ts';
 import { decodeReply } from '../../support/reply-reader.ts';
 import { RespClient } from '../../support/resp-client.ts';
 import { ServerGroup, type ServerProcess } from '../../support/server-process.ts';
-import { PATIENCE_MS, waitUntil } from '../../support/wait-until.ts';
+import { TIMEOUT_MS, waitUntil } from '../../support/wait-until.ts';
 import { untilRetired } from '../../support/worker-churn.ts';
 import {
   askAll,
@@ -92,7 +92,7 @@ test('ioredis and node-redis go on without an error', async () => {
   const errors: unknown[] = [];
   const note = (error: unknown) => errors.push(error);
   await setWorkers(3);
-  const io = new Cluster([{ host: HOST, port: server.port }], { slotsRefreshTimeout: PATIENCE_MS });
+  const io = new Cluster([{ host: HOST, port: server.port }], { slotsRefreshTimeout: TIMEOUT_MS });
   io.on('error', note).on('node error', note);
   const redis = createCluster({ rootNodes: [{ url: `redis://${HOST}:${server.port}` }] });
   await redis.on('error', note).connect();

@@ -4,7 +4,7 @@ import { describeWith } from '../../support/describe-with.ts';
 import { run } from '../../support/run-program.ts';
 import { STOCK, serverUnderTest } from '../../support/server-command.ts';
 import { ServerGroup } from '../../support/server-process.ts';
-import { PATIENCE_MS } from '../../support/wait-until.ts';
+import { TIMEOUT_MS } from '../../support/wait-until.ts';
 import { type ClusterNode, HOST } from './cluster-node.ts';
 import { RoutingClient, slotOfKey, tagOfSlot } from './routing-client.ts';
 import { TestCluster } from './test-cluster.ts';
@@ -83,7 +83,7 @@ describeWith(['redis-server', 'redis-cli'], 'redis-cli --cluster', () => {
     const [source, target] = [await cluster.ownerOf(slot), nodes[to]];
     await write(`${tagOfSlot(slot)}moved`, `${tagOfSlot(slot)}left`);
     await cluster.openSlot(slot, source, target);
-    await source.must('MIGRATE', HOST, target.port, `${tagOfSlot(slot)}moved`, 0, PATIENCE_MS);
+    await source.must('MIGRATE', HOST, target.port, `${tagOfSlot(slot)}moved`, 0, TIMEOUT_MS);
     const check = await run('redis-cli', ['--cluster', 'check', source.address]);
     expect(check.stdout).toContain(`The following slots are open: ${slot}`);
     await manage(`fix ${source.address}`);

@@ -4,7 +4,7 @@ import { type Reply, ReplyError } from '../../support/reply-reader.ts';
 import type { Command, RespClient } from '../../support/resp-client.ts';
 import { connectTo } from './cluster-node.ts';
 
-const MOST_REDIRECTS = 8;
+const MAX_REDIRECTS = 8;
 const UNREACHABLE = new ReplyError('UNREACHABLE the node takes no connection');
 const REFUSAL = /^(MOVED|ASK|TRYAGAIN|CLUSTERDOWN|LOADING|UNREACHABLE) /;
 
@@ -56,7 +56,7 @@ export class RoutingClient {
       this.refusals[kind] = (this.refusals[kind] ?? 0) + 1;
       if (kind === 'MOVED') this.owners.set(slot, address);
       else if (kind !== 'ASK') this.forget(slot);
-      if ((kind !== 'MOVED' && kind !== 'ASK') || redirects === MOST_REDIRECTS) break;
+      if ((kind !== 'MOVED' && kind !== 'ASK') || redirects === MAX_REDIRECTS) break;
       replies = await this.sendTo(address, kind === 'ASK' ? [['ASKING']] : [], commands);
     }
     return replies;

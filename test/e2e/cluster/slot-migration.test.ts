@@ -216,8 +216,8 @@ describe('bad input to IMPORTSLOTS ends the import, and nothing else', () => {
   });
 
   test('an epoch that leaves no room for later ones', async () => {
-    const most = Number.MAX_SAFE_INTEGER;
-    expect(await expectRefusal(++lastSlot, 'TAKE', most - 1, most)).toContain('out of range');
+    const max = Number.MAX_SAFE_INTEGER;
+    expect(await expectRefusal(++lastSlot, 'TAKE', max - 1, max)).toContain('out of range');
   });
 });
 
@@ -387,7 +387,7 @@ describe('with a short node timeout', () => {
 
 /** Changes nodes.conf as if the target had died between the save of its claim and the first packet. */
 function saveClaim(slot: number, epoch: number): void {
-  const path = `${target.server.folder}/nodes.conf`;
+  const path = `${target.server.directory}/nodes.conf`;
   const config = parseNodesConf(readFileSync(path, 'latin1'), false)!;
   for (const [i, node] of config.nodes.entries()) node.slots = (i === 0 ? union : subtract)(node.slots, [[slot, slot]]);
   config.nodes[0].epoch = config.currentEpoch = epoch;

@@ -5,7 +5,7 @@ import { waitUntil } from '../../support/wait-until.ts';
 import { ClusterNode, type NodeLine } from './cluster-node.ts';
 
 export const SLOTS = 16_384;
-const PATIENCE_MS = 90_000;
+const TIMEOUT_MS = 90_000;
 const MANUAL_FAILOVER_MS = 6000;
 const POLL_MS = 50;
 
@@ -150,7 +150,7 @@ export class TestCluster {
     await this.openSlot(slot, source, target);
     const nextKeys = () => source.must('CLUSTER', 'GETKEYSINSLOT', slot, 10) as Promise<string[]>;
     for (let keys = await nextKeys(); keys.length > 0; keys = await nextKeys())
-      await source.must('MIGRATE', target.host, target.port, '', 0, PATIENCE_MS, 'KEYS', ...keys);
+      await source.must('MIGRATE', target.host, target.port, '', 0, TIMEOUT_MS, 'KEYS', ...keys);
     for (const node of [target, source]) await node.must('CLUSTER', 'SETSLOT', slot, 'NODE', target.id);
   }
 
@@ -177,7 +177,7 @@ export class TestCluster {
   /** `waitUntil` that asks seldom, and shows the end of each node's log if it fails. */
   async until(what: string, condition: () => boolean | Promise<boolean>): Promise<void> {
     try {
-      await waitUntil(what, condition, PATIENCE_MS, POLL_MS);
+      await waitUntil(what, condition, TIMEOUT_MS, POLL_MS);
     } catch (cause) {
       throw new Error(`${(cause as Error).message}\n${this.logs()}`, { cause });
     }

@@ -40,7 +40,7 @@ async function runAll(server: ServerProcess, commands: Command[]): Promise<void>
 
 test('a start names the record, --replay finds it, and --fix skips only that', async () => {
   const server = await servers.start({ ...SETTINGS, ...planted([LPUSH_NOT_RECORDED]) });
-  const { folder } = server;
+  const { directory } = server;
   await runAll(server, [['MSET', 'a', 1, 'b', 2], ['XADD', 'stream', '*', 'f', 'v'], ['BGREWRITEAOF']]);
   await waitUntil('the rewrite', async () =>
     /aof_rewrite_in_progress:0\r\naof_rewrite_scheduled:0/.test(String(await ask(server, 'INFO', 'persistence'))),
@@ -58,18 +58,18 @@ test('a start names the record, --replay finds it, and --fix skips only that', a
   const digest = await ask(server, 'DEBUG', 'DIGEST');
   await server.kill();
 
-  const refused = servers.add(await ServerProcess.spawn({ ...SETTINGS, ...planted([]), folder }));
+  const refused = servers.add(await ServerProcess.spawn({ ...SETTINGS, ...planted([]), directory }));
   expect((await refused.exit()).code).toBe(1);
   const reason = 'LSET "list\\x0a" in database 3: ERR no such key';
   const [, path, offset] = /(\S+) has a record that cannot be applied at byte (\d+)/.exec(refused.log())!;
-  expect(refused.log()).toContain(`${reason}. skein check --replay ${folder}/appendonlydir `);
+  expect(refused.log()).toContain(`${reason}. skein check --replay ${directory}/appendonlydir `);
   const oldFile = readFileSync(path);
   expect(oldFile.toString('latin1', Number(offset), Number(offset) + 14)).toBe('*4\r\n$4\r\nLSET\r\n');
 
   // The records of database 19 are sound, so a forgotten setting must not cost them.
-  const guessed = await skeinCheck(['--replay', '--fix', '--yes', folder]);
+  const guessed = await skeinCheck(['--replay', '--fix', '--yes', directory]);
   expect(guessed).toMatchObject({ status: 1, text: expect.stringContaining('with --databases') });
-  const args = ['--replay', '--databases', '20', folder];
+  const args = ['--replay', '--databases', '20', directory];
   const declined = await skeinCheck(['--fix', ...args], 'n\n');
   expect(declined).toMatchObject({
     status: 1,
@@ -78,13 +78,13 @@ test('a start names the record, --replay finds it, and --fix skips only that', a
   expect(readFileSync(path).equals(oldFile)).toBe(true);
 
   expect(await skeinCheck(['--fix', '--yes', ...args])).toMatchObject({ status: 0 });
-  const kept = readdirSync(`${folder}/appendonlydir`).find((name) => name.startsWith('skein-old-'));
+  const kept = readdirSync(`${directory}/appendonlydir`).find((name) => name.startsWith('skein-old-'));
   expect(readFileSync(path.replace('/shard-', `/${kept}/shard-`)).equals(oldFile)).toBe(true);
   expect(await skeinCheck(args)).toMatchObject({
     status: 0,
     text: expect.stringContaining('all records can be applied'),
   });
-  const fixed = await servers.start({ ...SETTINGS, ...planted([]), folder });
+  const fixed = await servers.start({ ...SETTINGS, ...planted([]), directory });
   expect(await ask(fixed, 'DEBUG', 'DIGEST')).toBe(digest);
   expect(await ask(fixed, 'FCALL', 'f', 0)).toBe(7);
 });
@@ -92,7 +92,7 @@ test('a start names the record, --replay finds it, and --fix skips only that', a
 test('a record that fails in the middle of its change is named, and skipped as a whole', async () => {
   const faulty = { ...SETTINGS, ...planted([SADD_FAILS_HALFWAY, SLOW_ACCEPTOR, LOUD_LATCH_CHECK]) };
   const server = await servers.start(faulty);
-  const { folder } = server;
+  const { directory } = server;
   await runAll(server, [
     ['INCR', '{k}n'],
     ['SADD', '{k}set', 'x'],
@@ -100,12 +100,12 @@ test('a record that fails in the middle of its change is named, and skipped as a
   ]);
   await server.kill();
   const reason = 'SADD "{k}set" in database 0: internal error: planted';
-  const refused = servers.add(await ServerProcess.spawn({ ...faulty, folder }));
+  const refused = servers.add(await ServerProcess.spawn({ ...faulty, directory }));
   expect((await refused.exit()).code).toBe(1);
   expect(refused.log()).toContain(`${reason}. skein check --replay`);
   expect(refused.log()).not.toContain('SKEIN BUG');
-  const fix = await skeinCheck(['--fix', '--yes', folder], '', faulty);
+  const fix = await skeinCheck(['--fix', '--yes', directory], '', faulty);
   expect(fix).toMatchObject({ status: 0, text: expect.stringContaining(reason) });
-  const fixed = await servers.start({ ...faulty, folder });
+  const fixed = await servers.start({ ...faulty, directory });
   expect([await ask(fixed, 'GET', '{k}n'), await ask(fixed, 'EXISTS', '{k}set')]).toEqual(['2', 0]);
 });

@@ -122,7 +122,7 @@ describeSkein('a disk that', () => {
   test('cannot give what a reload writes its place: nothing of it is left', async () => {
     const plant = {
       file: 'src/storage/files/data-set.ts',
-      text: 'files.rename(making, folder);',
+      text: 'files.rename(making, directory);',
       replacement: "throw Object.assign(new Error('planted'), { errno: -28, code: 'ENOSPC', syscall: 'rename' });",
     };
     const server = await servers.start({ ...planted([plant]), options: { 'enable-debug-command': 'yes', save: '' } });
@@ -131,7 +131,7 @@ describeSkein('a disk that', () => {
     expect(((await client.call('DEBUG', 'RELOAD')) as ReplyError).message).toContain('planted');
     expect(await client.call('GET', 'k')).toBe('1');
     noteFaults('data sets that cannot take their place');
-    expect(readdirSync(server.folder).filter((name) => name.startsWith('appendonlydir'))).toEqual([]);
+    expect(readdirSync(server.directory).filter((name) => name.startsWith('appendonlydir'))).toEqual([]);
   });
 
   test('fails to take a snapshot: writes are refused until one succeeds, unless the settings say otherwise', async () => {
@@ -140,8 +140,8 @@ describeSkein('a disk that', () => {
     await client.must('SET', 'k', '1');
     const status = async () =>
       /rdb_last_bgsave_status:(\w+)/.exec(String(await client.call('INFO', 'persistence')))?.[1];
-    // no file can take the place of a folder
-    mkdirSync(join(server.folder, 'dump.rdb'));
+    // no file can take the place of a directory
+    mkdirSync(join(server.directory, 'dump.rdb'));
     noteFaults('snapshots that cannot be written', 3);
     expect(((await client.call('SAVE')) as ReplyError).message).toBe('ERR');
     await client.must('SET', 'k', '2');
@@ -163,7 +163,7 @@ describeSkein('a disk that', () => {
     expect(((await client.call('SHUTDOWN')) as ReplyError).message).toBe('ERR Errors trying to SHUTDOWN. Check logs.');
     expect(server.log()).toMatch(/Error trying to save the DB, can't exit\./);
     expect(await (await server.connect()).call('GET', 'k')).toBe('3');
-    rmdirSync(join(server.folder, 'dump.rdb'));
+    rmdirSync(join(server.directory, 'dump.rdb'));
     await client.must('BGSAVE');
     await waitUntil('writes are taken again', async () => (await client.call('SET', 'k', '5')) === 'OK');
     expect(await status()).toBe('ok');
@@ -211,7 +211,7 @@ describeSkein('a disk that', () => {
     const server = await servers.start({ ...OPTIONS, ...planted([once]), options });
     const { acknowledged, owed, client } = await writeUntilRefused(server);
     expect(await client.call('GET', 'first')).toBe('1');
-    const inode = () => statSync(join(server.folder, 'appendonlydir/skein.manifest')).ino;
+    const inode = () => statSync(join(server.directory, 'appendonlydir/skein.manifest')).ino;
     const before = inode();
     await waitUntil('writes are taken again', async () => (await client.call('SET', 'later', '2')) === 'OK');
     // that line comes by another thread
@@ -222,6 +222,10 @@ describeSkein('a disk that', () => {
     await server.kill();
     const again = servers.add(await server.restart(planted([])));
     await expectAll(again, ['first', 'later', 'last', ...acknowledged]);
-    expect(readdirSync(join(again.folder, 'appendonlydir')).sort()).toEqual(['shard-0', 'shard-1', 'skein.manifest']);
+    expect(readdirSync(join(again.directory, 'appendonlydir')).sort()).toEqual([
+      'shard-0',
+      'shard-1',
+      'skein.manifest',
+    ]);
   });
 });

@@ -44,13 +44,13 @@ export function checkRecovered(history: ClientHistory, found: KeyValues, promise
   const shards = [...keysByShard.keys()];
   const runs = shards.map((shard) => runsOf(history, keysByShard.get(shard)!));
   const fitting = shards.map((shard, s) => {
-    const least = promise.durable(history, shard);
+    const min = promise.durable(history, shard);
     const keys = keysByShard.get(shard)!;
     const fits = runs[s].flatMap((run, i) => {
       const last = (runs[s][i + 1]?.first ?? history.states.length) - 1;
-      return last >= least && areSame(run.state, found, keys) ? [i] : [];
+      return last >= min && areSame(run.state, found, keys) ? [i] : [];
     });
-    if (fits.length === 0) throw lost(history, shard, least, runs[s], found, keys);
+    if (fits.length === 0) throw lost(history, shard, min, runs[s], found, keys);
     return fits.reverse(); // the latest first
   });
   if (!choose(runs, fitting, [])) throw new Error(torn(history, shards, runs, fitting));
@@ -78,7 +78,7 @@ function whole(a: readonly Run[], runA: number, b: readonly Run[], runB: number)
 function lost(
   history: ClientHistory,
   shard: number,
-  least: number,
+  min: number,
   runs: readonly Run[],
   found: KeyValues,
   keys: readonly string[],
@@ -88,7 +88,7 @@ function lost(
   const next = runs[older + 1]?.first ?? 0;
   const command = next > 0 ? `; lost: ${history.commands[next - 1].join(' ').slice(0, 80)}` : '';
   return new Error(
-    `client ${history.client}, shard ${shard}: ${known} came back, but ${least} of ${history.commands.length} commands must be there${command}` +
+    `client ${history.client}, shard ${shard}: ${known} came back, but ${min} of ${history.commands.length} commands must be there${command}` +
       `\n  found ${textOf(found, keys)}\n  latest ${textOf(runs[runs.length - 1].state, keys)}`,
   );
 }

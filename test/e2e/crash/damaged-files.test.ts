@@ -33,21 +33,21 @@ describeSkein(`damaged files (seed ${SEED})`, () => {
   });
   afterAll(() => servers.removeAll());
 
-  /** A server on a copy of that data set, not started yet when `damage` gets its folder. */
-  async function withDamage(name: string, damage: (folder: string) => void, options = {}): Promise<ServerProcess> {
-    const folder = join(loaded.folder, name);
-    cpSync(join(loaded.folder, 'appendonlydir'), join(folder, 'appendonlydir'), { recursive: true });
-    damage(folder);
+  /** A server on a copy of that data set, not started yet when `damage` gets its directory. */
+  async function withDamage(name: string, damage: (directory: string) => void, options = {}): Promise<ServerProcess> {
+    const directory = join(loaded.directory, name);
+    cpSync(join(loaded.directory, 'appendonlydir'), join(directory, 'appendonlydir'), { recursive: true });
+    damage(directory);
     const skeinOptions = { workers: 2 };
-    const start = { command: serverUnderTest(), folder, skeinOptions, options: { appendonly: 'yes', ...options } };
+    const start = { command: serverUnderTest(), directory, skeinOptions, options: { appendonly: 'yes', ...options } };
     return servers.add(await ServerProcess.spawn(start));
   }
 
   test('a torn tail is cut with a warning; each shard comes back as it was at some moment, transactions as a whole', async () => {
     for (let i = 0; i < CUTS; i++) {
       let cut = 0;
-      const server = await withDamage(`torn-${i}`, (folder) => {
-        const path = lastIncrement(folder, i % SHARDS);
+      const server = await withDamage(`torn-${i}`, (directory) => {
+        const path = lastIncrement(directory, i % SHARDS);
         cut = FIRST_LINE + 60 + roll(fileBytes(path) - FIRST_LINE - 61);
         // A file that ends between two batches is whole: a crash leaves such files, and there is nothing to cut.
         if (batchStarts(path).includes(cut)) cut--;
@@ -70,9 +70,9 @@ describeSkein(`damaged files (seed ${SEED})`, () => {
   });
 
   test('a file that ends between two batches has no torn write, and the shards come back at a consistent cut', async () => {
-    const server = await withDamage('whole', (folder) => {
-      const starts = batchStarts(lastIncrement(folder, 0));
-      cutFile(lastIncrement(folder, 0), starts[roll(starts.length)]);
+    const server = await withDamage('whole', (directory) => {
+      const starts = batchStarts(lastIncrement(directory, 0));
+      cutFile(lastIncrement(directory, 0), starts[roll(starts.length)]);
     });
     expect(await server.ready(), server.log()).toBe(true);
     expect(server.log()).not.toMatch(/torn write/);
@@ -83,7 +83,8 @@ describeSkein(`damaged files (seed ${SEED})`, () => {
   });
 
   test('aof-load-truncated no: a torn tail is refused', async () => {
-    const tear = (folder: string) => cutFile(lastIncrement(folder, 0), fileBytes(lastIncrement(folder, 0)) - 3);
+    const tear = (directory: string) =>
+      cutFile(lastIncrement(directory, 0), fileBytes(lastIncrement(directory, 0)) - 3);
     const server = await withDamage('refused', tear, { 'aof-load-truncated': 'no' });
     expect((await server.exit()).code).toBe(1);
     expect(server.log()).toMatch(/shard-0\/.*aof-load-truncated/);
@@ -93,8 +94,8 @@ describeSkein(`damaged files (seed ${SEED})`, () => {
     for (let i = 0; i < CUTS; i++) {
       let flipped = 0;
       let path = '';
-      const server = await withDamage(`flipped-${i}`, (folder) => {
-        path = lastIncrement(folder, i % SHARDS);
+      const server = await withDamage(`flipped-${i}`, (directory) => {
+        path = lastIncrement(directory, i % SHARDS);
         flipped = FIRST_LINE + roll(Math.floor(fileBytes(path) / 2));
         flipBit(path, flipped);
         noteFaults('flipped bits');
@@ -110,10 +111,10 @@ describeSkein(`damaged files (seed ${SEED})`, () => {
   });
 
   test('a file that is missing or empty is refused', async () => {
-    const missing = await withDamage('missing', (folder) => rmSync(lastIncrement(folder, 1)));
+    const missing = await withDamage('missing', (directory) => rmSync(lastIncrement(directory, 1)));
     expect((await missing.exit()).code).toBe(1);
     expect(missing.log()).toMatch(/shard-1\/.*missing/);
-    const empty = await withDamage('empty', (folder) => cutFile(lastIncrement(folder, 1), 0));
+    const empty = await withDamage('empty', (directory) => cutFile(lastIncrement(directory, 1), 0));
     expect((await empty.exit()).code).toBe(1);
     expect(empty.log()).toMatch(/shard-1\/.* is damaged at byte 0/);
   });

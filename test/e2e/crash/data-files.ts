@@ -10,16 +10,16 @@ import { serverUnderTest } from '../../support/server-command.ts';
 export const describeSkein = describe.skipIf(serverUnderTest().kind === 'stock');
 
 /** The last increment of a shard: the file that is appended to. */
-export function lastIncrement(folder: string, shard: number): string {
-  return increments(folder, shard)[0];
+export function lastIncrement(directory: string, shard: number): string {
+  return increments(directory, shard)[0];
 }
 
 /** The increments of a shard that are there, the last one first. */
-export function increments(folder: string, shard: number): string[] {
-  const shardFolder = join(folder, 'appendonlydir', `shard-${shard}`);
-  const names = readdirSync(shardFolder).filter((name) => name.endsWith('.incr.aof'));
+export function increments(directory: string, shard: number): string[] {
+  const shardDirectory = join(directory, 'appendonlydir', `shard-${shard}`);
+  const names = readdirSync(shardDirectory).filter((name) => name.endsWith('.incr.aof'));
   const sequence = (name: string) => Number(/\.(\d+)\.incr\.aof$/.exec(name)?.[1]);
-  return names.sort((a, b) => sequence(b) - sequence(a)).map((name) => join(shardFolder, name));
+  return names.sort((a, b) => sequence(b) - sequence(a)).map((name) => join(shardDirectory, name));
 }
 
 export const fileBytes = (path: string): number => statSync(path).size;
@@ -49,10 +49,10 @@ export function zeroBytes(path: string, from: number, to: number): void {
 /** May this process mount? Where not, the tests that need it are left out, and somebody should know. */
 export function canMount(): boolean {
   if (serverUnderTest().kind === 'stock') return false;
-  const folder = mkdtempSync(join(tmpdir(), 'skein-mount-'));
-  const mounted = spawnSync('mount', ['-t', 'tmpfs', '-o', 'size=1m', 'tmpfs', folder]).status === 0;
-  if (mounted) spawnSync('umount', [folder]);
-  rmSync(folder, { recursive: true, force: true });
+  const directory = mkdtempSync(join(tmpdir(), 'skein-mount-'));
+  const mounted = spawnSync('mount', ['-t', 'tmpfs', '-o', 'size=1m', 'tmpfs', directory]).status === 0;
+  if (mounted) spawnSync('umount', [directory]);
+  rmSync(directory, { recursive: true, force: true });
   if (!mounted) process.stderr.write('no full disk, no read-only one: this machine lets us mount nothing\n');
   return mounted;
 }

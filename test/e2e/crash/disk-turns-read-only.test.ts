@@ -34,7 +34,7 @@ describe.skipIf(!can)(`a disk that turns read-only (seed ${SEED})`, () => {
     const options = { appendonly: 'yes', appendfsync, save: [900, 100_000] };
     const server = await servers.start({
       command: SKEIN,
-      folder: disk.folder,
+      directory: disk.directory,
       options,
       skeinOptions: { workers: 2, shards: 2 },
     });

@@ -28,16 +28,16 @@ const KEPT = ['k:1', 'k:2', 'a:1'];
 const KEYS = [...NONE, ...KEPT];
 
 const servers = new ServerGroup();
-const folders: string[] = [];
+const directories: string[] = [];
 afterEach(async () => {
   await servers.removeAll();
-  for (const folder of folders.splice(0)) rmSync(folder, { recursive: true, force: true });
+  for (const directory of directories.splice(0)) rmSync(directory, { recursive: true, force: true });
 });
 
-function newFolder(): string {
-  const folder = mkdtempSync(join(tmpdir(), 'skein-rules-'));
-  folders.push(folder);
-  return folder;
+function newDirectory(): string {
+  const directory = mkdtempSync(join(tmpdir(), 'skein-rules-'));
+  directories.push(directory);
+  return directory;
 }
 
 /** A command of any sort over keys of any rule; wrong types are part of it. */
@@ -101,7 +101,7 @@ async function killAndCompare(shards: number, command: Pick<StartOptions, 'comma
   const roll = dice(SEED);
   const skeinOptions = { workers: 2, shards, 'durability-rule': ['db:3', 'none', 'n:*', 'none', 'a:*', 'always'] };
   const options = { appendonly: 'yes', 'enable-debug-command': 'yes' };
-  const start = { ...command, folder: newFolder(), options, skeinOptions };
+  const start = { ...command, directory: newDirectory(), options, skeinOptions };
   let server = servers.add(await ServerProcess.start(start));
   for (let round = 0; round < ROUNDS; round++) {
     const client = await server.connect();
@@ -138,7 +138,7 @@ describeSkein(`durability rules (seed ${SEED})`, () => {
   test('rules that change while the server runs', async () => {
     const start = {
       command: serverUnderTest(),
-      folder: newFolder(),
+      directory: newDirectory(),
       options: { appendonly: 'yes' },
       skeinOptions: { workers: 2, shards: SHARDS },
     };
@@ -174,10 +174,10 @@ describeSkein(`durability rules (seed ${SEED})`, () => {
 
   test('loss of power: `always` by rule in shards that sync once a second', async () => {
     const roll = dice(SEED);
-    const folder = newFolder();
+    const directory = newDirectory();
     const skeinOptions = { workers: 2, shards: SHARDS, 'durability-rule': ['lock:*', 'always', 'n:*', 'none'] };
     const options = { appendonly: 'yes', appendfsync: 'no' };
-    const start = { folder, options, skeinOptions, ...withNotedSyncs(folder) };
+    const start = { directory, options, skeinOptions, ...withNotedSyncs(directory) };
     let acknowledged = 0;
     for (let round = 0; round < ROUNDS; round++) {
       const server = servers.add(await ServerProcess.start(start));
@@ -194,7 +194,7 @@ describeSkein(`durability rules (seed ${SEED})`, () => {
       const settled = client.closed;
       await server.kill();
       await settled;
-      losePower(folder, SHARDS, roll);
+      losePower(directory, SHARDS, roll);
       const again = servers.add(await ServerProcess.start(start));
       const reader = await again.connect();
       expect(await reader.call('GET', 'lock:1')).toBe(String(acknowledged));
@@ -206,7 +206,7 @@ describeSkein(`durability rules (seed ${SEED})`, () => {
   });
 
   test('planted, and found: an output that does not wait for its rule', async () => {
-    const folder = newFolder();
+    const directory = newDirectory();
     const noWait = planted([
       {
         file: 'src/server/net/outbox.ts',
@@ -217,7 +217,7 @@ describeSkein(`durability rules (seed ${SEED})`, () => {
     const skeinOptions = { workers: 1, shards: 1, 'durability-rule': ['lock:*', 'always'] };
     const options = { appendonly: 'yes', appendfsync: 'no' };
     const counts: number[] = [];
-    for (const start of [withNotedSyncs(folder), noWait]) {
+    for (const start of [withNotedSyncs(directory), noWait]) {
       const server = servers.add(await ServerProcess.start({ options, skeinOptions, ...start }));
       const client = await server.connect();
       for (let i = 0; i < 20; i++) await client.must('SET', 'lock:1', i);

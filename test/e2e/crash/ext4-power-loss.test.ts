@@ -11,7 +11,7 @@ import { seedOf } from '../../support/property-seed.ts';
 import { ConnectionLost } from '../../support/resp-client.ts';
 import { serverUnderTest } from '../../support/server-command.ts';
 import { ServerGroup, ServerProcess, type StartOptions } from '../../support/server-process.ts';
-import { PATIENCE_MS } from '../../support/wait-until.ts';
+import { TIMEOUT_MS } from '../../support/wait-until.ts';
 import { dice } from '../checkers/concurrent-clients.ts';
 import { ACKNOWLEDGED, checkRecovered } from './crash-check.ts';
 import { type KeyValues, readBack, runLoad } from './crash-load.ts';
@@ -50,7 +50,7 @@ function freeze(server: ServerProcess): void {
   server.signal('SIGSTOP');
   const threads = `/proc/${server.pid}/task`;
   const isStopped = (id: string): boolean => readFileSync(`${threads}/${id}/stat`, 'latin1').includes(') T ');
-  const deadline = performance.now() + PATIENCE_MS;
+  const deadline = performance.now() + TIMEOUT_MS;
   while (!readdirSync(threads).every(isStopped)) {
     if (performance.now() > deadline) throw new Error('the server does not stop');
   }
@@ -63,7 +63,7 @@ async function losePowerAgainAndAgain(rounds: number, rewriting: boolean, plants
   const power = disk;
   const start: StartOptions = {
     ...(plants.length === 0 ? { command: serverUnderTest() } : planted(plants)),
-    folder: power.folder,
+    directory: power.directory,
     options: { appendonly: 'yes', appendfsync: 'always', 'auto-aof-rewrite-percentage': 0 },
     skeinOptions: { workers: 2, shards: SHARDS },
   };
@@ -106,7 +106,7 @@ describe.skipIf(!disks || serverUnderTest().kind === 'stock')(`loss of power on 
     expect(checked).toBeGreaterThan(50 * ROUNDS);
   });
 
-  // that a folder is not synced cannot be found here: any sync of ext4 takes all names along (test/unit/storage/files/redis-files.test.ts)
+  // that a directory is not synced cannot be found here: any sync of ext4 takes all names along (test/unit/storage/files/redis-files.test.ts)
   test.each<[string, Plant]>([
     [
       'a reply that leaves before the sync',

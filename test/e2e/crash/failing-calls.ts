@@ -5,7 +5,16 @@ import { join } from 'node:path';
 import type { Plant } from '../../support/planted-server.ts';
 
 /** Calls that change something. Those that sync file content (SYNCS) are apart: one that fails is for good. */
-export const CHANGING = ['open', 'writeAt', 'writePartsAt', 'truncate', 'rename', 'remove', 'syncFolder', 'makeFolder'];
+export const CHANGING = [
+  'open',
+  'writeAt',
+  'writePartsAt',
+  'truncate',
+  'rename',
+  'remove',
+  'syncDirectory',
+  'makeDirectory',
+];
 export const SYNCS = ['syncData'];
 
 const WRAPPED = `
@@ -38,8 +47,8 @@ const PLANTS: readonly Plant[] = [
 export class FailingCalls {
   readonly plants = PLANTS;
   readonly env: Readonly<Record<string, string>>;
-  private readonly folder = mkdtempSync(join(tmpdir(), 'skein-failing-'));
-  private readonly path = join(this.folder, 'on');
+  private readonly directory = mkdtempSync(join(tmpdir(), 'skein-failing-'));
+  private readonly path = join(this.directory, 'on');
 
   constructor() {
     this.env = { FAILING_CALLS: JSON.stringify({ errnos: ERRNOS, switch: this.path }) };
@@ -65,6 +74,6 @@ export class FailingCalls {
   }
 
   remove(): void {
-    rmSync(this.folder, { recursive: true, force: true });
+    rmSync(this.directory, { recursive: true, force: true });
   }
 }

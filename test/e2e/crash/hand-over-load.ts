@@ -23,7 +23,7 @@ const QUEUES = ['queue:0', 'queue:1', 'queue:2', 'queue:3'];
 /** From these movers bring elements into queues, most of them of another shard. */
 const FED = ['in:0', 'in:1', 'in:2'];
 const LISTS = [...QUEUES, ...FED];
-const MOST_AT_ONCE = 3;
+const MAX_AT_ONCE = 3;
 
 /** What is known of the elements, from one death of the server to the next. */
 export class HandOverAccount {
@@ -156,13 +156,13 @@ async function takeForEver(
     const keys = Array.from({ length: 1 + roll(LISTS.length) }, (_, i) => LISTS[(first + i) % LISTS.length]);
     const many = roll(3) === 0;
     const command: Command = many
-      ? ['BLMPOP', 0, keys.length, ...keys, roll(2) === 0 ? 'LEFT' : 'RIGHT', 'COUNT', MOST_AT_ONCE]
+      ? ['BLMPOP', 0, keys.length, ...keys, roll(2) === 0 ? 'LEFT' : 'RIGHT', 'COUNT', MAX_AT_ONCE]
       : [roll(2) === 0 ? 'BLPOP' : 'BRPOP', ...keys, 0];
     let bytes: Buffer;
     try {
       bytes = await client.callRaw(command);
     } catch (error) {
-      account.unanswered(many ? MOST_AT_ONCE : 1);
+      account.unanswered(many ? MAX_AT_ONCE : 1);
       throw error;
     }
     const reply = decodeReply(bytes);
@@ -182,7 +182,7 @@ async function moveForEver(client: RespClient, from: string, to: string): Promis
 
 async function pushForEver(client: RespClient, roll: Roll, producer: number, account: HandOverAccount): Promise<void> {
   const list = () => LISTS[roll(LISTS.length)];
-  const some = () => Array.from({ length: 1 + roll(MOST_AT_ONCE) }, () => account.next(producer));
+  const some = () => Array.from({ length: 1 + roll(MAX_AT_ONCE) }, () => account.next(producer));
   for (;;) {
     const [one, other] = [some(), some()];
     const burst: Command[] = [['RPUSH', list(), ...one]];

@@ -10,12 +10,12 @@ import { type Plant, planted } from '../../support/planted-server.ts';
 import { seedOf } from '../../support/property-seed.ts';
 import type { RespClient } from '../../support/resp-client.ts';
 import { type Options, ServerGroup, type ServerProcess } from '../../support/server-process.ts';
-import { PATIENCE_MS, waitUntil, within } from '../../support/wait-until.ts';
+import { TIMEOUT_MS, waitUntil, within } from '../../support/wait-until.ts';
 import { dice } from '../checkers/concurrent-clients.ts';
 import { describeSkein } from './data-files.ts';
 
-const folder = mkdtempSync(join(tmpdir(), 'skein-held-'));
-const HOLD = join(folder, 'hold');
+const directory = mkdtempSync(join(tmpdir(), 'skein-held-'));
+const HOLD = join(directory, 'hold');
 /** Each sync is slow, so no worker runs one. It goes on when the file HOLD is gone. */
 const HELD_SYNCS: Plant = {
   file: 'src/env/files.ts',
@@ -128,7 +128,7 @@ afterEach(async () => {
   rmSync(HOLD, { force: true });
   await servers.removeAll();
 });
-afterAll(() => rmSync(folder, { recursive: true, force: true }));
+afterAll(() => rmSync(directory, { recursive: true, force: true }));
 
 /** The places of keys are fixed, so that no two keys of the stories share one by chance. */
 const FIXED_HASHES: Plant = {
@@ -216,6 +216,6 @@ describeSkein(`while workers and the journal thread sync in turn (CRASH_SEED=${S
     const burst = async (client: RespClient): Promise<void> => {
       for (let n = 0; n < 3; n++) await client.must(['GET', 'INCR'][roll(2)], `k${roll(1000)}`);
     };
-    for (let n = 0; n < 200; n++) await within(`burst ${n}`, Promise.all(clients.map(burst)), PATIENCE_MS);
+    for (let n = 0; n < 200; n++) await within(`burst ${n}`, Promise.all(clients.map(burst)), TIMEOUT_MS);
   });
 });

@@ -23,24 +23,24 @@ const mounts: string[] = [];
 afterEach(async () => {
   for (const tracer of tracers.splice(0)) tracer.kill('SIGKILL');
   await servers.removeAll();
-  for (const folder of mounts.splice(0)) {
-    spawnSync('umount', ['-l', folder]);
-    rmSync(folder, { recursive: true, force: true });
+  for (const directory of mounts.splice(0)) {
+    spawnSync('umount', ['-l', directory]);
+    rmSync(directory, { recursive: true, force: true });
   }
 });
 
-const start = (appendfsync: string, folder?: string): Promise<ServerProcess> =>
+const start = (appendfsync: string, directory?: string): Promise<ServerProcess> =>
   servers.start({
     command: SKEIN,
-    ...(folder === undefined ? {} : { folder }),
+    ...(directory === undefined ? {} : { directory }),
     options: { appendonly: 'yes', appendfsync },
     skeinOptions: { workers: 2, shards: SHARDS },
   });
 
 /** Lets strace change what these calls do to the journals of a server; returns how to end that. */
 async function inject(server: ServerProcess, calls: string, what: string): Promise<() => Promise<void>> {
-  const paths = Array.from({ length: SHARDS }, (_, shard) => ['-P', lastIncrement(server.folder, shard)]).flat();
-  const log = join(server.folder, 'strace.log');
+  const paths = Array.from({ length: SHARDS }, (_, shard) => ['-P', lastIncrement(server.directory, shard)]).flat();
+  const log = join(server.directory, 'strace.log');
   const args = ['-f', '-qq', '-o', log, ...paths, '-e', `trace=${calls}`, '-e', `inject=${calls}:${what}`];
   const tracer = spawn('strace', [...args, '-p', String(server.pid)], { stdio: 'ignore' });
   tracers.push(tracer);
@@ -158,15 +158,15 @@ describeSkein('a disk that fails', () => {
 
   describe.skipIf(!canMount())('by being full', () => {
     test('journal and snapshots: refused, served, and all is well when there is room again', async () => {
-      const folder = mkdtempSync(join(tmpdir(), 'skein-full-'));
-      mounts.push(folder);
-      execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=2m', 'tmpfs', folder]);
-      mkdirSync(join(folder, 'data'));
-      const filler = join(folder, 'filler');
-      const server = await start('everysec', join(folder, 'data'));
+      const directory = mkdtempSync(join(tmpdir(), 'skein-full-'));
+      mounts.push(directory);
+      execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=2m', 'tmpfs', directory]);
+      mkdirSync(join(directory, 'data'));
+      const filler = join(directory, 'filler');
+      const server = await start('everysec', join(directory, 'data'));
       const client = await server.connect();
       expect(await writeKeys(client, 0, 3000)).toEqual({ acknowledged: 3000, refusal: '' });
-      const { bfree, bsize } = statfsSync(folder);
+      const { bfree, bsize } = statfsSync(directory);
       noteFaults('disks filled up');
       writeFileSync(filler, Buffer.alloc(bfree * bsize - 24_000));
       expect(await client.call('SAVE')).toBeInstanceOf(ReplyError);

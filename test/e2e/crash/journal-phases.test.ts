@@ -19,7 +19,7 @@ import { type ClientHistory, type KeyValues, readBack, runLoad } from './crash-l
 import { describeSkein } from './data-files.ts';
 import { noteFaults } from './fault-tally.ts';
 
-const MOST_PASSAGES = Number(process.env['CRASH_PASSAGES'] ?? 0);
+const MAX_PASSAGES = Number(process.env['CRASH_PASSAGES'] ?? 0);
 const SEED = seedOf('CRASH_SEED');
 const CLIENTS = 3;
 const SHARDS = 2;
@@ -121,8 +121,8 @@ const REWRITE_PHASES: readonly Phase[] = [
   phase(
     'some shards have their new base',
     REWRITE,
-    'replaceFile(systemFiles, folder, this.manifest, formatManifest({ base, increments: [increment] }));',
-    `{ ${KILL} replaceFile(systemFiles, folder, this.manifest, formatManifest({ base, increments: [increment] })); }`,
+    'replaceFile(systemFiles, directory, this.manifest, formatManifest({ base, increments: [increment] }));',
+    `{ ${KILL} replaceFile(systemFiles, directory, this.manifest, formatManifest({ base, increments: [increment] })); }`,
   ),
   phase('old files go', REWRITE, 'sweepShard(this.place, shard);', `{ ${KILL} sweepShard(this.place, shard); }`),
 ];
@@ -133,10 +133,10 @@ function killsAt({ file, text, replacement }: Phase, passage: number): Plant {
 
 describeSkein(`kill at each phase (seed ${SEED})`, () => {
   const servers = new ServerGroup();
-  const folder = mkdtempSync(join(tmpdir(), 'skein-phases-'));
+  const directory = mkdtempSync(join(tmpdir(), 'skein-phases-'));
   afterAll(async () => {
     await servers.removeAll();
-    rmSync(folder, { recursive: true, force: true });
+    rmSync(directory, { recursive: true, force: true });
   });
   let histories: ClientHistory[] = [];
   let contents: KeyValues[] = [];
@@ -145,7 +145,7 @@ describeSkein(`kill at each phase (seed ${SEED})`, () => {
   function options(plants: readonly Plant[]): StartOptions {
     const appendfsync = runs % 2 === 0 ? 'always' : 'everysec';
     const skeinOptions = { workers: 1 + (runs % 3), shards: SHARDS };
-    return { folder, options: { appendonly: 'yes', appendfsync }, skeinOptions, ...planted(plants) };
+    return { directory, options: { appendonly: 'yes', appendfsync }, skeinOptions, ...planted(plants) };
   }
 
   async function check(server: ServerProcess): Promise<void> {
@@ -187,7 +187,7 @@ describeSkein(`kill at each phase (seed ${SEED})`, () => {
   }
 
   test.each(PHASES)('$name', async (where) => {
-    if (MOST_PASSAGES === 0) {
+    if (MAX_PASSAGES === 0) {
       // not every place is passed under each policy: the next one has its turn
       for (let tries = 0; !(await crashAt([killsAt(where, 1 + ((SEED + tries) % 5))])); tries++) {
         expect(tries, 'not passed under any policy').toBeLessThan(3);
@@ -196,7 +196,7 @@ describeSkein(`kill at each phase (seed ${SEED})`, () => {
     }
     // the policies take turns, and not every phase is passed under each: it ends when neither hits
     let hits = 0;
-    for (let passage = 1, misses = 0; passage <= MOST_PASSAGES && misses < 2; passage++) {
+    for (let passage = 1, misses = 0; passage <= MAX_PASSAGES && misses < 2; passage++) {
       if (await crashAt([killsAt(where, passage)])) {
         hits++;
         misses = 0;
@@ -206,13 +206,13 @@ describeSkein(`kill at each phase (seed ${SEED})`, () => {
   });
 
   test.each(REWRITE_PHASES)('rewrite: $name', async (where) => {
-    const passages = MOST_PASSAGES === 0 ? [1 + (SEED % 2)] : [1, 2];
+    const passages = MAX_PASSAGES === 0 ? [1 + (SEED % 2)] : [1, 2];
     const hits: boolean[] = [];
     for (const passage of passages) hits.push(await crashAt([killsAt(where, passage)], true));
     if (!hits.includes(true)) hits.push(await crashAt([killsAt(where, 1)], true));
     expect(hits).toContain(true);
     // the next one's first start looks at what is left
-    if (MOST_PASSAGES === 0) return;
+    if (MAX_PASSAGES === 0) return;
     const server = servers.add(await ServerProcess.start(options([])));
     await check(server);
     await server.kill();
@@ -220,7 +220,7 @@ describeSkein(`kill at each phase (seed ${SEED})`, () => {
 
   test.each(RECOVERY_PHASES)('recovery: $name', async (where) => {
     const torn = PHASES.find(({ name }) => name === 'half written')!;
-    const passages = MOST_PASSAGES === 0 ? [1 + (SEED % SHARDS)] : [1, SHARDS];
+    const passages = MAX_PASSAGES === 0 ? [1 + (SEED % SHARDS)] : [1, SHARDS];
     for (const passage of passages) {
       await crashAt([killsAt(torn, 3)]);
       const victim = servers.add(await ServerProcess.spawn(options([killsAt(where, passage)])));

@@ -27,21 +27,21 @@ const HASTY_ROUNDS = 60;
 const SHARDS = 3;
 const LOAD = { producers: 3, consumers: 6 };
 /** Elements that consumers got before the server died, at most; under `always` each waits for a sync. */
-const MOST_HAND_OVERS = 3000;
-const MOST_SYNCED_HAND_OVERS = 600;
+const MAX_HAND_OVERS = 3000;
+const MAX_SYNCED_HAND_OVERS = 600;
 
 const servers = new ServerGroup();
-const folders: string[] = [];
+const directories: string[] = [];
 afterEach(async () => {
   await servers.removeAll();
-  for (const folder of folders.splice(0)) rmSync(folder, { recursive: true, force: true });
+  for (const directory of directories.splice(0)) rmSync(directory, { recursive: true, force: true });
 });
 
 interface Run {
   readonly appendfsync: string;
   readonly workers: number;
   readonly rounds: number;
-  readonly most: number;
+  readonly max: number;
   /** The server ends in order. */
   readonly isClean?: boolean;
   /** Unsynced bytes are lost as well. */
@@ -52,19 +52,19 @@ interface Run {
 /** Throws where an element is lost, doubled, or comes back. */
 async function crashAgainAndAgain(run: Run): Promise<HandOverAccount> {
   const roll = dice(SEED);
-  const folder = mkdtempSync(join(tmpdir(), 'skein-hand-over-'));
-  folders.push(folder);
+  const directory = mkdtempSync(join(tmpdir(), 'skein-hand-over-'));
+  directories.push(directory);
   const command: Pick<StartOptions, 'command'> =
-    run.power || run.plants ? withNotedSyncs(folder, run.plants) : { command: SKEIN };
+    run.power || run.plants ? withNotedSyncs(directory, run.plants) : { command: SKEIN };
   const options = { appendonly: 'yes', appendfsync: run.appendfsync };
-  const start = { ...command, folder, options, skeinOptions: { workers: run.workers, shards: SHARDS } };
+  const start = { ...command, directory, options, skeinOptions: { workers: run.workers, shards: SHARDS } };
   const account = new HandOverAccount();
   let server = servers.add(await ServerProcess.start(start));
   for (let round = 0; round < run.rounds; round++) {
     const signal = run.isClean ? 'SIGTERM' : 'SIGKILL';
-    await runHandOvers(server, { ...LOAD, seed: SEED + round, killAfter: 1 + roll(run.most), signal }, account);
+    await runHandOvers(server, { ...LOAD, seed: SEED + round, killAfter: 1 + roll(run.max), signal }, account);
     expect(await server.exit()).toEqual(run.isClean ? { code: 0, signal: null } : { code: null, signal });
-    if (run.power) losePower(folder, SHARDS, roll);
+    if (run.power) losePower(directory, SHARDS, roll);
     else noteFaults('kills at a random moment');
     server = servers.add(await ServerProcess.start(start));
     account.settle(await elementsOf(server), run.isClean === true);
@@ -72,7 +72,7 @@ async function crashAgainAndAgain(run: Run): Promise<HandOverAccount> {
   return account;
 }
 
-const ORDERLY = { appendfsync: 'no', workers: 2, most: 100, isClean: true };
+const ORDERLY = { appendfsync: 'no', workers: 2, max: 100, isClean: true };
 /** Long between the end of a unit of worker 0 that has served somebody, and the news of it: the other one could end meanwhile. */
 const SLOW_NEWS: Plant = {
   file: 'src/engine/dispatch/dispatcher.ts',
@@ -86,15 +86,15 @@ const shapes = [1, 2].flatMap((workers) =>
 
 describeSkein(`hand-overs to clients that wait (seed ${SEED})`, () => {
   test.each(shapes)('killed: $workers workers, appendfsync $appendfsync', async ({ workers, appendfsync }) => {
-    const most = appendfsync === 'always' ? MOST_SYNCED_HAND_OVERS : MOST_HAND_OVERS;
-    const account = await crashAgainAndAgain({ appendfsync, workers, rounds: ROUNDS, most });
+    const max = appendfsync === 'always' ? MAX_SYNCED_HAND_OVERS : MAX_HAND_OVERS;
+    const account = await crashAgainAndAgain({ appendfsync, workers, rounds: ROUNDS, max });
     process.stdout.write(`${account.handedOver} hand-overs, ${account.lostUnderWay} under way at a kill\n`);
   });
 
   test.each([1, 2])('loss of power under always: %s workers', async (workers) => {
     await crashAgainAndAgain({
       ...{ appendfsync: 'always', workers, power: true },
-      ...{ rounds: ROUNDS, most: MOST_SYNCED_HAND_OVERS },
+      ...{ rounds: ROUNDS, max: MAX_SYNCED_HAND_OVERS },
     });
   });
 
@@ -117,7 +117,7 @@ describeSkein(`hand-overs to clients that wait (seed ${SEED})`, () => {
         replacement: "effect.argText(ctx.servesWaiter ? 'LINDEX' : atTail ? 'RPOP' : 'LPOP');",
       },
     ];
-    const hunt = { appendfsync: 'no', workers: 2, rounds: PLANTED_ROUNDS, most: 300, plants };
+    const hunt = { appendfsync: 'no', workers: 2, rounds: PLANTED_ROUNDS, max: 300, plants };
     await expect(crashAgainAndAgain(hunt)).rejects.toThrow(/is in a list again|is there twice/);
   });
 });

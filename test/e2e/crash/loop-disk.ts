@@ -16,32 +16,32 @@ const run = (program: string, ...args: string[]): void => void execFileSync(prog
 
 export class LoopDisk {
   /** Where it is mounted. */
-  readonly folder: string;
+  readonly directory: string;
   private readonly home: string;
   private readonly image: string;
 
   constructor(megabytes: number) {
     this.home = mkdtempSync(join(tmpdir(), 'skein-disk-'));
-    this.folder = join(this.home, 'mounted');
+    this.directory = join(this.home, 'mounted');
     this.image = join(this.home, 'image');
-    mkdirSync(this.folder);
+    mkdirSync(this.directory);
     run('truncate', '-s', `${megabytes}M`, this.image);
     run('mkfs.ext4', '-q', this.image);
     this.mount();
   }
 
   private mount(): void {
-    run('mount', '-o', 'loop,errors=remount-ro', this.image, this.folder);
+    run('mount', '-o', 'loop,errors=remount-ro', this.image, this.directory);
   }
 
   /** The power goes. Every call of the system for a file of this disk fails from now on. */
   cutPower(): void {
-    run('perl', '-e', CUT_POWER, this.folder);
+    run('perl', '-e', CUT_POWER, this.directory);
   }
 
   /** ext4 is told that it has met an error, and takes no more writes. Until it is mounted anew. */
   becomeReadOnly(): void {
-    const device = execFileSync('findmnt', ['-n', '-o', 'SOURCE', this.folder], { encoding: 'utf8' }).trim();
+    const device = execFileSync('findmnt', ['-n', '-o', 'SOURCE', this.directory], { encoding: 'utf8' }).trim();
     writeFileSync(`/sys/fs/ext4/${basename(device)}/trigger_fs_error`, '1');
   }
 
@@ -52,7 +52,7 @@ export class LoopDisk {
   }
 
   private async unmount(): Promise<void> {
-    await waitUntil('the disk is free', () => spawnSync('umount', [this.folder]).status === 0);
+    await waitUntil('the disk is free', () => spawnSync('umount', [this.directory]).status === 0);
   }
 
   async remove(): Promise<void> {

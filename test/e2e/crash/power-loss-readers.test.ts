@@ -64,18 +64,18 @@ async function readUntilKill(server: ServerProcess, roll: Roll): Promise<number[
 async function crashWithReaders(rounds: number, plants: readonly Plant[]): Promise<void> {
   const roll = dice(SEED);
   const servers = new ServerGroup();
-  const folder = mkdtempSync(join(tmpdir(), 'skein-power-'));
+  const directory = mkdtempSync(join(tmpdir(), 'skein-power-'));
   const start = {
-    folder,
+    directory,
     options: { appendonly: 'yes', appendfsync: 'always' },
     skeinOptions: { workers: 2, shards: SHARDS },
-    ...withNotedSyncs(folder, [SLOW_SYNCS, ...plants]),
+    ...withNotedSyncs(directory, [SLOW_SYNCS, ...plants]),
   };
   try {
     let server = await servers.start(start);
     for (let round = 0; round < rounds; round++) {
       const seen = await readUntilKill(server, roll);
-      losePower(folder, SHARDS, roll);
+      losePower(directory, SHARDS, roll);
       server = await servers.start(start);
       const client = await server.connect();
       for (const [at, key] of COUNTERS.entries())
@@ -86,7 +86,7 @@ async function crashWithReaders(rounds: number, plants: readonly Plant[]): Promi
     }
   } finally {
     await servers.removeAll();
-    rmSync(folder, { recursive: true, force: true });
+    rmSync(directory, { recursive: true, force: true });
   }
 }
 

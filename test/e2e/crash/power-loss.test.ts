@@ -32,33 +32,33 @@ interface Run {
   readonly rounds: number;
   readonly plants?: readonly Plant[];
   /** Kill after so many answers, and not before so many milliseconds. */
-  readonly mostAnswers: number;
-  readonly leastMs?: number;
+  readonly maxAnswers: number;
+  readonly minMs?: number;
   /** Have the journal rewritten again and again meanwhile. */
   readonly rewrites?: boolean;
   readonly durable: (killedAtMs: number) => Durability['durable'];
 }
 
 const servers = new ServerGroup();
-const folders: string[] = [];
+const directories: string[] = [];
 afterEach(async () => {
   await servers.removeAll();
-  for (const folder of folders.splice(0)) rmSync(folder, { recursive: true, force: true });
+  for (const directory of directories.splice(0)) rmSync(directory, { recursive: true, force: true });
 });
 
 /** Load, kill, drop unsynced bytes, start again, check; repeated on the same data. Throws where something was lost. */
 async function crashAgainAndAgain(run: Run): Promise<number> {
   const roll = dice(SEED);
-  const folder = mkdtempSync(join(tmpdir(), 'skein-power-'));
-  folders.push(folder);
+  const directory = mkdtempSync(join(tmpdir(), 'skein-power-'));
+  directories.push(directory);
   const skeinOptions = { workers: 2, shards: SHARDS, ...run.options };
-  const start = { folder, options: { appendonly: 'yes' }, skeinOptions, ...withNotedSyncs(folder, run.plants) };
+  const start = { directory, options: { appendonly: 'yes' }, skeinOptions, ...withNotedSyncs(directory, run.plants) };
   let server = await servers.start(start);
   let contents: KeyValues[] = [];
   let dropped = 0;
   for (let round = 0; round < run.rounds; round++) {
-    const killAfter = 1 + roll(run.mostAnswers);
-    const notBefore = performance.now() + (run.leastMs ?? 0);
+    const killAfter = 1 + roll(run.maxAnswers);
+    const notBefore = performance.now() + (run.minMs ?? 0);
     let killedAtMs = 0;
     const onAnswer = (answers: number) => {
       if (killedAtMs !== 0 || answers < killAfter || performance.now() < notBefore) return;
@@ -70,7 +70,7 @@ async function crashAgainAndAgain(run: Run): Promise<number> {
     const histories = await runLoad(server, load, contents);
     await rewriter;
     await server.exit();
-    dropped += losePower(folder, SHARDS, roll);
+    dropped += losePower(directory, SHARDS, roll);
     server = servers.add(await ServerProcess.start(start));
     contents = await readBack(server, CLIENTS);
     const durability = { shards: SHARDS, durable: run.durable(killedAtMs) };
@@ -93,7 +93,7 @@ describeSkein(`loss of power (seed ${SEED})`, () => {
     await crashAgainAndAgain({
       options: { appendfsync: 'always' },
       rounds: ROUNDS,
-      mostAnswers: 2000,
+      maxAnswers: 2000,
       durable: () => ACKNOWLEDGED,
     });
   });
@@ -102,7 +102,7 @@ describeSkein(`loss of power (seed ${SEED})`, () => {
     const dropped = await crashAgainAndAgain({
       options: { appendfsync: 'no' },
       rounds: ROUNDS,
-      mostAnswers: 8000,
+      maxAnswers: 8000,
       durable: () => NOTHING,
     });
     expect(dropped).toBeGreaterThan(0);
@@ -112,8 +112,8 @@ describeSkein(`loss of power (seed ${SEED})`, () => {
     await crashAgainAndAgain({
       options: { appendfsync: 'everysec' },
       rounds: 1,
-      mostAnswers: 100,
-      leastMs: 3500,
+      maxAnswers: 100,
+      minMs: 3500,
       durable: (killedAtMs) => acknowledgedBefore(killedAtMs - EVERYSEC_MS),
     });
   });
@@ -125,7 +125,7 @@ describeSkein(`loss of power (seed ${SEED})`, () => {
     await crashAgainAndAgain({
       options: { appendfsync },
       rounds: 2 * ROUNDS,
-      mostAnswers: 1500,
+      maxAnswers: 1500,
       rewrites: true,
       durable: () => durable,
     });
@@ -135,7 +135,7 @@ describeSkein(`loss of power (seed ${SEED})`, () => {
     await crashAgainAndAgain({
       options: { appendfsync: 'no', 'shard-appendfsync': [1, 'always'] },
       rounds: ROUNDS,
-      mostAnswers: 2000,
+      maxAnswers: 2000,
       durable: () => (history, shard) => (shard === 1 ? ACKNOWLEDGED(history) : 0),
     });
   });
@@ -165,7 +165,7 @@ describeSkein(`loss of power (seed ${SEED})`, () => {
       options,
       rounds: 60,
       plants: [plant],
-      mostAnswers: 3000,
+      maxAnswers: 3000,
       durable: () => (always ? ACKNOWLEDGED : NOTHING),
     };
     await expect(crashAgainAndAgain(run)).rejects.toThrow(/must be there|in part|would be cut|safe/);
@@ -173,10 +173,15 @@ describeSkein(`loss of power (seed ${SEED})`, () => {
 
   /** Loses power right after a rewrite of the journal has ended; how many acknowledged writes are there at the next start. */
   async function losePowerAfterRewrite(plants: readonly Plant[]): Promise<number> {
-    const folder = mkdtempSync(join(tmpdir(), 'skein-power-'));
-    folders.push(folder);
+    const directory = mkdtempSync(join(tmpdir(), 'skein-power-'));
+    directories.push(directory);
     const options = { appendonly: 'yes', appendfsync: 'always' };
-    const start = { folder, options, skeinOptions: { workers: 2, shards: SHARDS }, ...withNotedSyncs(folder, plants) };
+    const start = {
+      directory,
+      options,
+      skeinOptions: { workers: 2, shards: SHARDS },
+      ...withNotedSyncs(directory, plants),
+    };
     const server = servers.add(await ServerProcess.start(start));
     const client = await server.connect();
     for (let n = 0; n < 50; n++) await client.must('SET', `k${n}`, n);
@@ -186,7 +191,7 @@ describeSkein(`loss of power (seed ${SEED})`, () => {
     );
     for (let n = 50; n < 100; n++) await client.must('SET', `k${n}`, n);
     await server.kill();
-    losePower(folder, SHARDS, dice(SEED));
+    losePower(directory, SHARDS, dice(SEED));
     const again = servers.add(await ServerProcess.start(start));
     const reader = await again.connect();
     return (await reader.must('DBSIZE')) as number;
@@ -197,17 +202,17 @@ describeSkein(`loss of power (seed ${SEED})`, () => {
     noteChecked(100);
     const forgotten: Plant = {
       file: 'src/env/files.ts',
-      text: `name}\`);\n  files.syncFolder(folder);`,
+      text: `name}\`);\n  files.syncDirectory(directory);`,
       replacement: 'name}`);',
     };
-    // what removes the old files has the folder synced before it does
+    // what removes the old files has the directory synced before it does
     const again: Plant = {
       file: 'src/storage/files/data-set.ts',
-      text: 'files.syncFolder(folder);\n  for (const name of left)',
+      text: 'files.syncDirectory(directory);\n  for (const name of left)',
       replacement: 'for (const name of left)',
     };
     expect(await losePowerAfterRewrite([forgotten])).toBe(100);
-    // now and then another shard's thread syncs the folder after the last rename
+    // now and then another shard's thread syncs the directory after the last rename
     const lose = async (): Promise<void> => {
       for (let attempt = 0; attempt < 20; attempt++) await losePowerAfterRewrite([forgotten, again]);
     };

@@ -1,7 +1,7 @@
 /**
  * Power loss without a kernel's help: a plant makes the server note, after every sync, how long the file was when the sync
  * began; after a kill the test takes away what no sync had covered. A real loss of power may leave more of it, and any pages:
- * so it keeps a part now and then, with holes. Names too: where a file was made or renamed and its folder not synced since, the name
+ * so it keeps a part now and then, with holes. Names too: where a file was made or renamed and its directory not synced since, the name
  * is as before. (That a file was removed is kept: a file system that keeps the one and not the other is the worst case.)
  */
 import { existsSync, linkSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
@@ -48,17 +48,17 @@ const NOTE_NAMES: readonly Plant[] = [
   },
 ];
 
-/** Start options of a server whose syncs, new names and renames are noted in its folder. */
-export function withNotedSyncs(folder: string, plants: readonly Plant[] = []) {
-  const replaced = join(folder, REPLACED);
+/** Start options of a server whose syncs, new names and renames are noted in its directory. */
+export function withNotedSyncs(directory: string, plants: readonly Plant[] = []) {
+  const replaced = join(directory, REPLACED);
   mkdirSync(replaced, { recursive: true });
-  const env = { SKEIN_SYNC_LOG: join(folder, SYNC_LOG), SKEIN_REPLACED: replaced };
+  const env = { SKEIN_SYNC_LOG: join(directory, SYNC_LOG), SKEIN_REPLACED: replaced };
   return planted([NOTE_SYNCS, ...NOTE_NAMES, ...plants], env);
 }
 
-/** Takes back what happened to names since their folder was synced, the latest first. The log begins anew. */
-function loseNames(folder: string): void {
-  const log = join(folder, SYNC_LOG);
+/** Takes back what happened to names since their directory was synced, the latest first. The log begins anew. */
+function loseNames(directory: string): void {
+  const log = join(directory, SYNC_LOG);
   const lines = existsSync(log) ? readFileSync(log, 'utf8').trimEnd().split('\n') : [];
   const synced = new Set<string>();
   for (const line of lines.reverse()) {
@@ -75,8 +75,8 @@ function loseNames(folder: string): void {
 }
 
 /** How many bytes of a file were on stable storage when the server died. */
-function syncedBytes(folder: string, path: string): number {
-  const log = join(folder, SYNC_LOG);
+function syncedBytes(directory: string, path: string): number {
+  const log = join(directory, SYNC_LOG);
   const lines = existsSync(log) ? readFileSync(log, 'utf8').trimEnd().split('\n') : [];
   const last = lines.findLast((line) => line.endsWith(` ${path}`));
   // a rewrite has just begun it
@@ -85,13 +85,13 @@ function syncedBytes(folder: string, path: string): number {
 }
 
 /** Drops unsynced bytes of every shard: all of them, or behind a random place, or pages of what is left as well. Returns how many. */
-export function losePower(folder: string, shards: number, roll: (limit: number) => number): number {
+export function losePower(directory: string, shards: number, roll: (limit: number) => number): number {
   let dropped = 0;
   noteFaults('losses of power');
-  loseNames(folder);
-  const paths = Array.from({ length: shards }, (_, shard) => increments(folder, shard)).flat();
+  loseNames(directory);
+  const paths = Array.from({ length: shards }, (_, shard) => increments(directory, shard)).flat();
   for (const path of paths) {
-    const synced = syncedBytes(folder, path);
+    const synced = syncedBytes(directory, path);
     const unsynced = fileBytes(path) - synced;
     const kept = synced + (roll(2) === 0 ? 0 : roll(unsynced + 1));
     dropped += fileBytes(path) - kept;

@@ -106,7 +106,7 @@ test('the latest expiry time of a Redis snapshot can be recorded and saved', asy
   client = await first.connect();
   await run('SET string a', 'RPUSH list a', 'PEXPIREAT string 4000000000000', 'PEXPIREAT list 4000000000000', 'SAVE');
   await first.kill();
-  const path = join(first.folder, 'dump.rdb');
+  const path = join(first.directory, 'dump.rdb');
   const [saved, latest] = [4000000000000n, BigInt(MAX_I64)].map((ms) =>
     Buffer.from(BigInt64Array.of(ms).buffer).toString('latin1'),
   );

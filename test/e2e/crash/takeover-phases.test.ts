@@ -38,7 +38,7 @@ const PHASES: [string, Plant][] = [
     `the move into the folder, step ${passage}`,
     { file: DATA_SET, text: MOVES, replacement: `for (const name of names) (() => ${kill(passage)})(), files.rename(` },
   ]),
-  ['all but the manifest is moved', at(DATA_SET, 'files.syncFolder(folder);\n  files.rename(')],
+  ['all but the manifest is moved', at(DATA_SET, 'files.syncDirectory(directory);\n  files.rename(')],
   ['everything is moved', at(DATA_SET, 'return old.length > 0 ? aside : null;')],
 ];
 
@@ -63,28 +63,28 @@ describeWith(['redis-server'], 'kill while Redis files are taken over', () => {
     rmSync(home, { recursive: true, force: true });
   });
 
-  const redisFiles = (folder: string): string[] =>
-    readdirSync(join(folder, 'appendonlydir'))
+  const redisFiles = (directory: string): string[] =>
+    readdirSync(join(directory, 'appendonlydir'))
       .filter((name) => name.startsWith('appendonly'))
-      .map((name) => `${name} ${readFileSync(join(folder, 'appendonlydir', name), 'latin1')}`);
+      .map((name) => `${name} ${readFileSync(join(directory, 'appendonlydir', name), 'latin1')}`);
 
   test.each(EVERY_PHASE ? PHASES : PHASES.filter((_, i) => i % 3 === 1))('%s', async (_, plant) => {
-    const folder = mkdtempSync(join(home, 'run-'));
-    cpSync(join(stock.folder, 'appendonlydir'), join(folder, 'appendonlydir'), { recursive: true });
-    const before = redisFiles(folder);
+    const directory = mkdtempSync(join(home, 'run-'));
+    cpSync(join(stock.directory, 'appendonlydir'), join(directory, 'appendonlydir'), { recursive: true });
+    const before = redisFiles(directory);
     const options = { appendonly: 'yes', 'enable-debug-command': 'yes' };
-    const start: StartOptions = { command: SKEIN, folder, options, skeinOptions: { workers: 2, shards: SHARDS } };
+    const start: StartOptions = { command: SKEIN, directory, options, skeinOptions: { workers: 2, shards: SHARDS } };
     const victim = servers.add(await ServerProcess.spawn({ ...start, ...planted([plant]) }));
     expect((await victim.exit()).signal, victim.log()).toBe('SIGKILL');
     noteFaults('kills at a planted place');
-    expect(redisFiles(folder)).toEqual(before);
+    expect(redisFiles(directory)).toEqual(before);
 
     const server = await servers.start(start);
     expect(await digestOf(server)).toBe(digest);
-    expect(redisFiles(folder)).toEqual(before);
-    const names = readdirSync(join(folder, 'appendonlydir'));
+    expect(redisFiles(directory)).toEqual(before);
+    const names = readdirSync(join(directory, 'appendonlydir'));
     expect(names.filter((name) => !KEPT.test(name))).toEqual([]);
-    expect(readdirSync(folder).filter((name) => name.endsWith('.making'))).toEqual([]);
+    expect(readdirSync(directory).filter((name) => name.endsWith('.making'))).toEqual([]);
     await server.kill();
   });
 });

@@ -6,12 +6,12 @@ import { join } from 'node:path';
 export function setup(): () => void {
   // one list for all projects
   if (process.env['SKEIN_FAULT_TALLY'] !== undefined) return () => {};
-  const folder = mkdtempSync(join(tmpdir(), 'skein-tally-'));
-  const path = join(folder, 'tally');
+  const directory = mkdtempSync(join(tmpdir(), 'skein-tally-'));
+  const path = join(directory, 'tally');
   process.env['SKEIN_FAULT_TALLY'] = path;
   return () => {
     if (existsSync(path)) process.stdout.write(summary(readFileSync(path, 'latin1')));
-    rmSync(folder, { recursive: true, force: true });
+    rmSync(directory, { recursive: true, force: true });
   };
 }
 

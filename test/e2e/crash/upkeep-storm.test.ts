@@ -126,19 +126,19 @@ async function settle(server: ServerProcess): Promise<void> {
   client.close();
 }
 
-/** Journals are open, nothing else; the folders hold what the manifests name and the snapshot, nothing else. */
+/** Journals are open, nothing else; the directories hold what the manifests name and the snapshot, nothing else. */
 async function expectTidy(server: ServerProcess): Promise<void> {
-  const home = join(server.folder, 'appendonlydir');
+  const home = join(server.directory, 'appendonlydir');
   // half a snapshot of a server that was killed stays, as in Redis
   const others = new RegExp(`^(?:dump|temp-(?!${server.pid}\\.)\\d+)\\.rdb$`);
-  const names = (): string[] => readdirSync(server.folder).filter((name) => !others.test(name));
+  const names = (): string[] => readdirSync(server.directory).filter((name) => !others.test(name));
   // a snapshot that was scheduled may be under way
   await waitUntil('nothing else is left', () => names().length === 1, settleMs).catch(() => {});
   expect(names()).toEqual(['appendonlydir']);
   expect(readdirSync(home).sort()).toEqual(['shard-0', 'shard-1', 'skein.manifest']);
   for (let shard = 0; shard < SHARDS; shard++) expect(readdirSync(join(home, `shard-${shard}`))).toHaveLength(3);
   const open = readdirSync(`/proc/${server.pid}/fd`).map((fd) => targetOf(`/proc/${server.pid}/fd/${fd}`));
-  expect(open.filter((path) => path.startsWith(server.folder))).toHaveLength(SHARDS);
+  expect(open.filter((path) => path.startsWith(server.directory))).toHaveLength(SHARDS);
 }
 
 function targetOf(link: string): string {
@@ -204,10 +204,10 @@ async function weather(
     await load.begin(server);
     const victim = server;
     const stormed = storm(victim, roll, UPKEEP);
-    const least = load.acknowledged + 1 + roll(300);
+    const min = load.acknowledged + 1 + roll(300);
     failing.begin(ONE_IN[roll(ONE_IN.length)], roll(3) === 0 ? [...CHANGING, ...SYNCS] : CHANGING);
     // whoever is owed an answer when a sync fails never gets it
-    const isEnough = (): boolean => load.acknowledged >= least || victim.log().includes('cannot be written');
+    const isEnough = (): boolean => load.acknowledged >= min || victim.log().includes('cannot be written');
     await Promise.race([stormed, waitUntil('writes, or a refusal', isEnough, settleMs)]);
     victim.signal('SIGKILL');
     noteFaults('kills amid a storm of upkeep');

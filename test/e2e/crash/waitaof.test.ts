@@ -16,17 +16,17 @@ const SHARDS = 3;
 const KEYS = Array.from({ length: 12 }, (_, n) => `key:${n}`);
 
 const servers = new ServerGroup();
-const folders: string[] = [];
+const directories: string[] = [];
 afterEach(async () => {
   await servers.removeAll();
-  for (const folder of folders.splice(0)) rmSync(folder, { recursive: true, force: true });
+  for (const directory of directories.splice(0)) rmSync(directory, { recursive: true, force: true });
 });
 
 function startOptions(appendfsync: string, plants: readonly Plant[] = []) {
-  const folder = mkdtempSync(join(tmpdir(), 'skein-waitaof-'));
-  folders.push(folder);
+  const directory = mkdtempSync(join(tmpdir(), 'skein-waitaof-'));
+  directories.push(directory);
   const options = { appendonly: 'yes', appendfsync };
-  return { ...withNotedSyncs(folder, plants), folder, options, skeinOptions: { workers: 2, shards: SHARDS } };
+  return { ...withNotedSyncs(directory, plants), directory, options, skeinOptions: { workers: 2, shards: SHARDS } };
 }
 
 /** Writes, asks with WAITAOF, loses power and starts again; how many of the keys are as they were. */
@@ -36,7 +36,7 @@ async function survivors(start: ReturnType<typeof startOptions>): Promise<number
   await Promise.all(KEYS.map((key) => client.must('SET', key, key)));
   expect(await client.call('WAITAOF', 1, 0, 0)).toEqual([1, 0]);
   await server.kill();
-  losePower(start.folder, SHARDS, dice(SEED));
+  losePower(start.directory, SHARDS, dice(SEED));
   const again = servers.add(await ServerProcess.start(start));
   const found = (await (await again.connect()).must('MGET', ...KEYS)) as (string | null)[];
   return found.filter((value, n) => value === KEYS[n]).length;

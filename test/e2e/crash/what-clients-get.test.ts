@@ -102,7 +102,7 @@ async function pipelineMeetsFullDisk(server: ServerProcess): Promise<void> {
   await writer.must('RPUSH', '{p}taken', 'a', 'b', 'c');
   const script = "redis.call('SET', KEYS[1], 'by a script') return {1, 2}";
   await writer.must('SET', '{p}read', 'text');
-  writeFileSync(join(server.folder, NO_COMMITS), '');
+  writeFileSync(join(server.directory, NO_COMMITS), '');
   await cache.must('CLIENT', 'TRACKING', 'ON');
   await cache.must('GET', '{p}read');
   const waits = answer(waiter, 'BLPOP', '{p}waited', '0');
@@ -135,7 +135,7 @@ async function pipelineMeetsFullDisk(server: ServerProcess): Promise<void> {
   expect(await waits).toEqual(['{p}waited', 'element']);
   await waitUntil('the invalidation', () => cache.pushes.length > 0);
   expect(String(await writer.call('INFO', 'errorstats'))).toMatch(/errorstat_UNSAVED:count=\d/);
-  rmSync(join(server.folder, NO_COMMITS));
+  rmSync(join(server.directory, NO_COMMITS));
   failing!.end();
   await waitUntil('writes go on', async () => (await answer(cache, 'SET', 'other', '1')) === 'OK');
   for (const client of [writer, waiter, cache]) client.close();

@@ -10,7 +10,7 @@ import { dice } from '../checkers/concurrent-clients.ts';
 import { noteChecked } from './fault-tally.ts';
 
 const KEYS = 12;
-const MOST_BYTES = 3000;
+const MAX_BYTES = 3000;
 /** Refusals that prove that the command did nothing. */
 const REFUSED = /^(MISCONF|LOADING|OOM) /;
 
@@ -49,7 +49,7 @@ class Writer {
 
   private async write(client: RespClient): Promise<void> {
     const { roll } = this;
-    const value = `${this.name}.${this.turn++}.`.padEnd(roll(MOST_BYTES), 'x');
+    const value = `${this.name}.${this.turn++}.`.padEnd(roll(MAX_BYTES), 'x');
     const keys = roll(4) === 0 ? this.pair : [this.keys[roll(KEYS)]];
     for (const key of keys) this.known.get(key)!.push(value);
     const reply = await client.call('MSET', ...keys.flatMap((key) => [key, value]));

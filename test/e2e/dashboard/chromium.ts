@@ -15,6 +15,6 @@ export function launchChromium(args: readonly string[] = []): Promise<Browser> {
 /** Playwright does not look for programs. */
 function pathOf(program: string): string {
   if (program.includes('/')) return program;
-  const folders = (process.env['PATH'] ?? '').split(delimiter);
-  return folders.map((folder) => join(folder, program)).find((path) => existsSync(path)) ?? program;
+  const directories = (process.env['PATH'] ?? '').split(delimiter);
+  return directories.map((directory) => join(directory, program)).find((path) => existsSync(path)) ?? program;
 }

@@ -6,7 +6,7 @@ import type { ServerProcess } from '../../support/server-process.ts';
 import { CHROMIUM } from './chromium.ts';
 import { DashboardTests } from './dashboard-browser.ts';
 
-const MOST_BYTES = 150 * 1024;
+const MAX_BYTES = 150 * 1024;
 
 describeWith([CHROMIUM], 'access to the dashboard', () => {
   const tests = new DashboardTests();
@@ -82,7 +82,7 @@ describeWith([CHROMIUM], 'access to the dashboard', () => {
       const etag = response.headers.get('etag') ?? '';
       expect((await fetch(address + name, { headers: { 'If-None-Match': etag } })).status).toBe(304);
     }
-    expect(bytes).toBeLessThan(MOST_BYTES);
+    expect(bytes).toBeLessThan(MAX_BYTES);
     expect((await fetch(`${address}../dashboard/page.ts`)).status).toBe(404);
   });
 });

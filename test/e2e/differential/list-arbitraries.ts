@@ -38,7 +38,7 @@ const oddSources: Part = fc
   .map(([n, some]): Words => [n, ...some]);
 
 /** Short, or refused: nobody else pushes while a client of a run waits. */
-export const patience = oneOf('0.001', '0.002', '1e-3', '-1', 'x', '');
+export const timeout = oneOf('0.001', '0.002', '1e-3', '-1', 'x', '');
 const blockKeys: Part = fc.array(readKey, { minLength: 1, maxLength: 3 });
 
 export const LISTS: readonly Row[] = [
@@ -67,11 +67,11 @@ export const LISTS: readonly Row[] = [
   ['RPOPLPUSH', readKey, readKey],
   ['LMPOP', fc.oneof(sources, oddSources), end, options(pair('COUNT', count), oneOf('COUNT', 'NOPE'))],
   ['LMPOP', sources, end, maybe(pair('COUNT', count))],
-  ['BLPOP', blockKeys, patience],
-  ['BRPOP', blockKeys, patience],
-  ['BLMOVE', readKey, ownKey, end, end, patience],
-  ['BRPOPLPUSH', readKey, ownKey, patience],
-  ['BLMPOP', patience, fc.oneof(sources, oddSources), end, options(pair('COUNT', count), oneOf('COUNT', 'NOPE'))],
+  ['BLPOP', blockKeys, timeout],
+  ['BRPOP', blockKeys, timeout],
+  ['BLMOVE', readKey, ownKey, end, end, timeout],
+  ['BRPOPLPUSH', readKey, ownKey, timeout],
+  ['BLMPOP', timeout, fc.oneof(sources, oddSources), end, options(pair('COUNT', count), oneOf('COUNT', 'NOPE'))],
   ['OBJECT', word('ENCODING'), ownKey],
   ['DEL', ownKey],
 ];

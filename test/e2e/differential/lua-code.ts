@@ -72,14 +72,10 @@ function* inner(code: Code, kind: typeof Expression | typeof Block): Generator<C
 }
 
 /** Small steps from one smaller program to the next, as long as `isKept` says yes. */
-export async function reduced(
-  code: Code,
-  isKept: (smaller: Code) => Promise<boolean>,
-  mostTries = 3000,
-): Promise<Code> {
+export async function reduced(code: Code, isKept: (smaller: Code) => Promise<boolean>, maxTries = 3000): Promise<Code> {
   // what did not work for the larger program is tried again only when nothing else is left
   let [tries, failed, from] = [0, 0, 0];
-  while (tries < mostTries) {
+  while (tries < maxTries) {
     const next: Code | undefined = smaller(code).drop(from).next().value;
     if (next === undefined) {
       if (failed >= from) return code;

@@ -15,7 +15,7 @@ import { DATA_CALLS } from './lua-data-arbitraries.ts';
 import { answerOf, CALLS_SCRIPT, type Call, chunkOf } from './lua-data-calls.ts';
 
 const RUNS = Number(process.env['DIFFERENTIAL_RUNS'] ?? 40);
-const MOST_CALLS = 100;
+const MAX_CALLS = 100;
 
 const stock = referenceServer('redis-7.2') ?? STOCK;
 
@@ -43,7 +43,7 @@ describeWith([stock.program], "the data libraries of Lua answer like stock Redis
   test.each(Object.entries(DATA_CALLS))(
     '%s',
     async (_, call) => {
-      const calls = fc.array(call, { minLength: 1, maxLength: MOST_CALLS, size: 'max' });
+      const calls = fc.array(call, { minLength: 1, maxLength: MAX_CALLS, size: 'max' });
       await fc.assert(fc.asyncProperty(calls, compare), { numRuns: RUNS });
     },
     3_600_000,
@@ -51,7 +51,7 @@ describeWith([stock.program], "the data libraries of Lua answer like stock Redis
 
   test('the length of an unpacked list with nil in it', async () => {
     const list = fc.array(fc.constantFrom('\x01', '\xc0'), { minLength: 1, maxLength: 13, size: 'max' });
-    const lists = fc.array(list, { minLength: 1, maxLength: MOST_CALLS, size: 'max' });
+    const lists = fc.array(list, { minLength: 1, maxLength: MAX_CALLS, size: 'max' });
     const script = 'local n = {} for i, list in ipairs(ARGV) do n[i] = #cmsgpack.unpack(list) end return n';
     const unpack = msgpackLibrary.get('unpack') as LuaFunction;
     await fc.assert(

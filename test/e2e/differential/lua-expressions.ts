@@ -21,7 +21,7 @@ export const PLAIN: readonly Kind[] = [
   'number',
   'string',
 ];
-const MOST_DEPTH = 3;
+const MAX_DEPTH = 3;
 
 export class LuaExpressions {
   protected readonly choice: SeededChoice;
@@ -52,8 +52,8 @@ export class LuaExpressions {
     return ['string', 'strings', 'record', 'any'].includes(kind) ? ['cut(', value, ')'] : value;
   }
 
-  protected expressions(most: number): Code[] {
-    return Array.from({ length: this.choice.between(0, most) }, () => this.expression('any', 1));
+  protected expressions(max: number): Code[] {
+    return Array.from({ length: this.choice.between(0, max) }, () => this.expression('any', 1));
   }
 
   /** The template with expressions in its holes. */
@@ -70,11 +70,11 @@ export class LuaExpressions {
 
   private rightExpression(kind: string, depth: number): Code {
     const known = this.variables.filter((one) => one.kind === kind);
-    const chance = depth >= MOST_DEPTH || kind === 'object' ? 0.9 : 0.4;
+    const chance = depth >= MAX_DEPTH || kind === 'object' ? 0.9 : 0.4;
     if (known.length > 0 && this.choice.chance(chance)) return new Expression(this.choice.one(known).name);
     const functions = this.variables.filter((one) => one.result === kind);
     if (functions.length > 0 && this.choice.chance(0.2)) return this.call(this.choice.one(functions), depth + 1);
-    const isEnd = depth >= MOST_DEPTH || EXPRESSIONS[kind] === undefined || this.choice.chance(0.2 + depth * 0.15);
+    const isEnd = depth >= MAX_DEPTH || EXPRESSIONS[kind] === undefined || this.choice.chance(0.2 + depth * 0.15);
     const template = isEnd ? this.choice.one(ENDS[kind]) : this.template(kind);
     const code = this.filled(template, depth + 1);
     // without parentheses it may be read in another way, which is right, too

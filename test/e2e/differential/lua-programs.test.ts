@@ -12,7 +12,7 @@ import { type Difference, LuaComparison } from './lua-program-run.ts';
 import { LuaProgram } from './lua-programs.ts';
 
 const PROGRAMS = Number(process.env['LUA_PROGRAMS'] ?? 1000);
-const MOST_DIFFERENCES = 5;
+const MAX_DIFFERENCES = 5;
 
 function report(seed: number, { program, stock, tested }: Difference): string {
   const again = `PROPERTY_SEED=${seed} LUA_PROGRAMS=1 npx vitest run test/e2e/differential/lua-programs.test.ts`;
@@ -37,7 +37,7 @@ describe.skipIf(stockOf72 === null)('generated Lua programs', () => {
       });
       const first = fc.readConfigureGlobal()?.seed ?? Math.floor(Math.random() * 2 ** 31);
       const differences: string[] = [];
-      for (let seed = first; seed < first + PROGRAMS && differences.length < MOST_DIFFERENCES; seed++) {
+      for (let seed = first; seed < first + PROGRAMS && differences.length < MAX_DIFFERENCES; seed++) {
         const difference = await comparison.difference(new LuaProgram(seed));
         if (difference !== null) differences.push(report(seed, difference));
       }

@@ -3,7 +3,7 @@ import { Block, type Code } from './lua-code.ts';
 import { LuaExpressions, PLAIN, separated, type Variable } from './lua-expressions.ts';
 import { COMMANDS, type Kind, METAMETHODS } from './lua-grammar.ts';
 
-const MOST_NESTING = 3;
+const MAX_NESTING = 3;
 
 export class LuaStatements extends LuaExpressions {
   /** The code is that of a function with `...`. */
@@ -15,9 +15,9 @@ export class LuaStatements extends LuaExpressions {
   private labels = 0;
 
   /** Its variables are its own. */
-  protected block(most: number): Block {
+  protected block(max: number): Block {
     this.nesting++;
-    const statements = this.scoped(() => Array.from({ length: this.choice.between(1, most) }, () => this.statement()));
+    const statements = this.scoped(() => Array.from({ length: this.choice.between(1, max) }, () => this.statement()));
     this.nesting--;
     return new Block(statements);
   }
@@ -26,7 +26,7 @@ export class LuaStatements extends LuaExpressions {
     const simple = [this.local, this.local, this.assignment, this.change, this.showing, this.showing, this.redisCall];
     const functions = [this.localFunction, this.localFunction, this.method, this.object, this.coroutine, this.guarded];
     const nested = [this.condition, this.loop, this.loop, ...functions];
-    return this.choice.one(this.nesting < MOST_NESTING && this.choice.chance(0.4) ? nested : simple).call(this);
+    return this.choice.one(this.nesting < MAX_NESTING && this.choice.chance(0.4) ? nested : simple).call(this);
   }
 
   /** It begins with a tick that stays: smaller programs must end, too. */

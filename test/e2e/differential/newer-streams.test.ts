@@ -14,7 +14,7 @@ import { NEWER_STREAMS, PRODUCERS } from './newer-stream-arbitraries.ts';
 import { Twins } from './twin-run.ts';
 
 const RUNS = Number(process.env['DIFFERENTIAL_RUNS'] ?? 60);
-const MOST_STEPS = 60;
+const MAX_STEPS = 60;
 const ORACLE = referenceServer('redis-8.8');
 const WITH_DEBUG = { 'enable-debug-command': 'yes' };
 
@@ -31,7 +31,7 @@ const FILLED = ['s:1', '{t}s'].flatMap((key) => [
 const someOf = (rows: readonly Row[]) =>
   fc.array(
     fromRows(rows).map((words) => step(...words)),
-    { minLength: 1, maxLength: MOST_STEPS, size: 'max' },
+    { minLength: 1, maxLength: MAX_STEPS, size: 'max' },
   );
 const random = fc.oneof({ weight: 3, arbitrary: someOf(NEWER_STREAMS) }, { weight: 1, arbitrary: someOf(PRODUCERS) });
 const steps = fc.tuple(fc.boolean(), random).map(([isFilled, found]) => [...(isFilled ? FILLED : []), ...found]);

@@ -20,8 +20,8 @@ export class SeededChoice {
   }
 
   /** Both are possible. */
-  between(least: number, most: number): number {
-    return least + Math.floor(this.fraction() * (most - least + 1));
+  between(min: number, max: number): number {
+    return min + Math.floor(this.fraction() * (max - min + 1));
   }
 
   one<T>(values: readonly T[]): T {

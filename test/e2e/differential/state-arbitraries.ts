@@ -148,11 +148,11 @@ export interface StateOptions {
 }
 
 /** As many as there may be, as often as few. */
-const manyOf = (command: fc.Arbitrary<Words>, most: number): fc.Arbitrary<Words[]> =>
-  fc.array(command, { minLength: 1, maxLength: most, size: 'max' });
+const manyOf = (command: fc.Arbitrary<Words>, max: number): fc.Arbitrary<Words[]> =>
+  fc.array(command, { minLength: 1, maxLength: max, size: 'max' });
 
-/** Up to `most` commands; none of them waits, or depends on chance. */
-export function stateCommands(most: number, options: StateOptions): fc.Arbitrary<Words[]> {
+/** Up to `max` commands; none of them waits, or depends on chance. */
+export function stateCommands(max: number, options: StateOptions): fc.Arbitrary<Words[]> {
   const { newerCommands, newerStates } = options;
   const onEntries = fromRows([
     ...STREAMS,
@@ -165,10 +165,10 @@ export function stateCommands(most: number, options: StateOptions): fc.Arbitrary
   const onProducers = fc
     .tuple(openingFuture, manyOf(fromRows(PRODUCERS), 12))
     .map(([opening, others]) => [...opening, ...others]);
-  const onHashes = manyOf(fieldDeadlines, most);
+  const onHashes = manyOf(fieldDeadlines, max);
   const onAny = fc
     .array(fc.constantFrom(streams, ...COMMANDS_OF_FAMILIES), { minLength: 1, maxLength: 2 })
-    .chain((some) => manyOf(fc.oneof(...some), most))
+    .chain((some) => manyOf(fc.oneof(...some), max))
     .map((commands) => commands.filter((words) => !mayWait(words)));
   return fc.oneof(
     { weight: 4, arbitrary: onStreams },

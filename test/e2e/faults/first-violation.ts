@@ -3,7 +3,7 @@
 import { type Plant, planted } from '../../support/planted-server.ts';
 import { ReplyError } from '../../support/reply-reader.ts';
 import type { ServerGroup, ServerProcess } from '../../support/server-process.ts';
-import { PATIENCE_MS, within } from '../../support/wait-until.ts';
+import { TIMEOUT_MS, within } from '../../support/wait-until.ts';
 
 /** One round; the violation that its checker saw, or null. A checker may throw it as well. */
 export type Hunt = (server: ServerProcess, round: number) => Promise<string | null>;
@@ -29,7 +29,7 @@ export async function firstViolation({ start, hunt, rounds, roundMs, expected }:
   for (let round = 0; round < rounds; round++) {
     if (!server.running) server = await start();
     try {
-      const violation = await within('one round', hunt(server, round), expected ? roundMs : PATIENCE_MS);
+      const violation = await within('one round', hunt(server, round), expected ? roundMs : TIMEOUT_MS);
       if (violation !== null) return violation;
     } catch (error) {
       // a reply that is an error is no Error

@@ -5,7 +5,7 @@
 import { afterEach, expect, test } from 'vitest';
 import { busy, type Plant, planted } from '../../support/planted-server.ts';
 import { ServerGroup, type ServerProcess } from '../../support/server-process.ts';
-import { PATIENCE_MS, within } from '../../support/wait-until.ts';
+import { TIMEOUT_MS, within } from '../../support/wait-until.ts';
 import { blockingRace, stealingRace } from '../checkers/blocking-race.ts';
 
 const ROUNDS = Number(process.env['FAULT_ROUNDS'] ?? 150);
@@ -80,5 +80,5 @@ test.each([
   ['elements', elements],
   ['thieves', thieves],
 ] as [string, Hunt][])('the same delay without a fault: %s', async (_, hunt) => {
-  expect(await isSeen(hunt, SLOW_SERVING, 2, PATIENCE_MS)).toBe(false);
+  expect(await isSeen(hunt, SLOW_SERVING, 2, TIMEOUT_MS)).toBe(false);
 });

@@ -6,7 +6,7 @@ import { moveRace, RAW_CLIENTS } from '../checkers/move-race.ts';
 
 const CARRY_INPUT = 'connection.continueWith(Buffer.from(input.buffer));';
 /** A lost reply shows as a wait. */
-const PATIENCE_MS = 5000;
+const TIMEOUT_MS = 5000;
 
 const servers = new ServerGroup();
 afterEach(() => servers.removeAll());
@@ -37,7 +37,7 @@ test.each<[string, Plant]>([
 ])('%s: found', async (_, plant) => {
   const options = { appendonly: 'yes', appendfsync: 'always', 'enable-debug-command': 'yes' };
   const server = await servers.start({ ...planted([plant]), options, skeinOptions: { workers: 2, shards: 2 } });
-  await expect(moveRace(server, 20_000, PATIENCE_MS, RAW_CLIENTS)).rejects.toThrow(
+  await expect(moveRace(server, 20_000, TIMEOUT_MS, RAW_CLIENTS)).rejects.toThrow(
     / got |no answer|ERR .*MULTI|EXECABORT|Protocol error/,
   );
 });

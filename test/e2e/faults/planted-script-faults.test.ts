@@ -67,7 +67,7 @@ const bank: Hunt = async (server, round) => {
   connection.close();
   const plan = { clients: 6, transactions: 300, accounts, seed: Date.now() % 1_000_000 };
   const statements = await scriptBank(server, plan);
-  return statements.every(({ sum, least }) => sum === 5000 && least >= 0) ? null : 'money';
+  return statements.every(({ sum, min }) => sum === 5000 && min >= 0) ? null : 'money';
 };
 
 /** Searches for a violation by the fault that is planted, or by mere delays. */

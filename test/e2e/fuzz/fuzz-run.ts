@@ -9,7 +9,7 @@ import { DurabilityRules } from '../../../src/engine/api/durability-rules.ts';
 import type { RespClient } from '../../support/resp-client.ts';
 import { SKEIN } from '../../support/server-command.ts';
 import type { ServerProcess } from '../../support/server-process.ts';
-import { PATIENCE_MS, waitUntil, within } from '../../support/wait-until.ts';
+import { TIMEOUT_MS, waitUntil, within } from '../../support/wait-until.ts';
 import { SeededChoice } from '../differential/seeded-choice.ts';
 import { CommandGenerator } from './command-generator.ts';
 import { type DataItems, differencesOf, readData } from './data-digests.ts';
@@ -78,7 +78,7 @@ class FuzzRun {
       this.roundStart = this.transcript.length;
       const steps = rounds.next();
       steps.splice(choice.between(0, steps.length), 0, { commands: oracle.events() });
-      await within('the replies of the round', this.send(steps), 2 * PATIENCE_MS);
+      await within('the replies of the round', this.send(steps), 2 * TIMEOUT_MS);
       await this.compare();
       for (const client of this.clients.splice(0)) client.close();
       await oracle.prepareNextRound();
@@ -135,7 +135,7 @@ class FuzzRun {
     };
     client.pipelineRaw(commands).then(end, end);
     const isBlocked = async () => / flags=\w*b/.test(String(await observer.must('CLIENT', 'LIST', 'ID', id)));
-    await waitUntil('a reply or a blocked client', async () => (await isBlocked()) || hasEnded, PATIENCE_MS, 1);
+    await waitUntil('a reply or a blocked client', async () => (await isBlocked()) || hasEnded, TIMEOUT_MS, 1);
   }
 
   private async compare(): Promise<void> {

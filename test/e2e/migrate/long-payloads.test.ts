@@ -29,13 +29,13 @@ test.each(VALUES)('other commands run while a %s is built, and a failure leaves 
     ks.arena.freeOrphans();
     return ks.arena.liveBytes();
   };
-  /** Returns the reply and the number of steps. The client leaves after `patience` steps. */
-  const restore = (key: string, bytes: Buffer, patience = 10_000) => {
+  /** Returns the reply and the number of steps. The client leaves after `timeout` steps. */
+  const restore = (key: string, bytes: Buffer, timeout = 10_000) => {
     const client = worker.connect();
     expect(worker.send(client, 'RESTORE', key, 0, bytes)).toBeNull();
     let steps = 0;
-    for (; client.replies.length === 0 && steps <= patience; steps++) {
-      if (steps === patience) client.session.peer = null;
+    for (; client.replies.length === 0 && steps <= timeout; steps++) {
+      if (steps === timeout) client.session.peer = null;
       for (const line of OTHER_WRITES) expect(run(...line.split(' '))).toMatch(/^[:$]/);
       worker.dispatcher.poll();
     }
@@ -58,7 +58,7 @@ test.each(VALUES)('other commands run while a %s is built, and a failure leaves 
   const sortedBytes = (key: string) => Buffer.from(run('DUMP', key).slice(0, -10), 'latin1').sort();
   expect(sortedBytes('copy').equals(sortedBytes('k'))).toBe(true);
   run('DEL', 'copy');
-  for (const patience of [steps >> 1, steps - 1]) expect(restore('copy', payload, patience).reply).toBeUndefined();
+  for (const timeout of [steps >> 1, steps - 1]) expect(restore('copy', payload, timeout).reply).toBeUndefined();
   expect(liveBytes()).toBe(before);
 });
 

@@ -14,8 +14,8 @@ const NODE = { ...ALONE, 'cluster-enabled': 'yes', 'cluster-require-full-coverag
 const servers = new ServerGroup();
 afterAll(() => servers.removeAll());
 
-const formatOf = ({ folder }: ServerProcess) =>
-  readFileSync(join(folder, 'data/skein.manifest'), 'latin1').split('\n')[0];
+const formatOf = ({ directory }: ServerProcess) =>
+  readFileSync(join(directory, 'data/skein.manifest'), 'latin1').split('\n')[0];
 
 /** Has the server write a new data set, and read it. */
 async function renewAndCheck(client: RespClient): Promise<void> {
@@ -27,10 +27,10 @@ async function renewAndCheck(client: RespClient): Promise<void> {
 }
 
 test('a striped data set opens without cluster mode, but not with cluster-ports', async () => {
-  const folder = mkdtempSync(join(tmpdir(), 'skein-striped-'));
-  onTestFinished(() => rmSync(folder, { recursive: true }));
-  cpSync(join(import.meta.dirname, 'format-2'), join(folder, 'data'), { recursive: true });
-  const server = await servers.start({ command: SKEIN, options: ALONE, folder });
+  const directory = mkdtempSync(join(tmpdir(), 'skein-striped-'));
+  onTestFinished(() => rmSync(directory, { recursive: true }));
+  cpSync(join(import.meta.dirname, 'format-2'), join(directory, 'data'), { recursive: true });
+  const server = await servers.start({ command: SKEIN, options: ALONE, directory });
   await renewAndCheck(await server.connect());
   expect(formatOf(server)).toBe('skein-data 2');
   await server.stop();

@@ -55,9 +55,9 @@ function untilSameData(): Promise<void> {
   });
 }
 
-/** Folders in the places of its next snapshot files keep a member from saving. */
+/** Directories in the places of its next snapshot files keep a member from saving. */
 function blockSnapshots(node: ServerProcess): () => void {
-  const paths = Array.from({ length: 300 }, (_, i) => `${node.folder}/raft/region-0/temp-${i + 1}.rdb`);
+  const paths = Array.from({ length: 300 }, (_, i) => `${node.directory}/raft/region-0/temp-${i + 1}.rdb`);
   for (const path of paths) mkdirSync(path);
   return () => {
     for (const path of paths) rmSync(path, { recursive: true });
@@ -129,24 +129,24 @@ test('if no member can apply a round, they name the way out, and it works', asyn
   );
   const [, path, offset] = /cannot be applied \((\S+), byte (\d+)\): LSET "list"/.exec(survivor.log())!;
   expect(readFileSync(path).toString('latin1', Number(offset), Number(offset) + 14)).toBe('*4\r\n$4\r\nLSET\r\n');
-  expect((await skeinCheck(['--fix', '--yes', survivor.folder])).text).toContain('in use by a server');
+  expect((await skeinCheck(['--fix', '--yes', survivor.directory])).text).toContain('in use by a server');
   const oldGroup = (await raftInfo(survivor))['raft_group_id'];
   await Promise.all(followers.map(terminate));
 
-  const copy = `${leader.folder}/rescued`;
-  cpSync(`${survivor.folder}/raft`, `${copy}/raft`, { recursive: true });
+  const copy = `${leader.directory}/rescued`;
+  cpSync(`${survivor.directory}/raft`, `${copy}/raft`, { recursive: true });
   const skeinOptions = { workers: 1, raft: 'yes', 'raft-port': await freePort(), 'raft-rescue': oldGroup };
-  const rescued = await ServerProcess.spawn({ ...planted([]), skeinOptions, folder: copy });
+  const rescued = await ServerProcess.spawn({ ...planted([]), skeinOptions, directory: copy });
   expect((await rescued.exit()).code).toBe(1);
   expect(rescued.log()).toContain(`cannot be applied at byte ${offset}: ${REASON}`);
   expect(rescued.log()).toContain(WAY_OUT);
   expect(rescued.log()).not.toMatch(/SKEIN BUG|\n\s+at /);
 
-  const found = await skeinCheck(['--replay', survivor.folder]);
+  const found = await skeinCheck(['--replay', survivor.directory]);
   expect(found).toMatchObject({ status: 1, text: expect.stringContaining(`${path}, byte ${offset}: ${REASON}`) });
   const oldLog = readFileSync(path);
-  expect(await skeinCheck(['--replay', '--fix', survivor.folder], 'y\n')).toMatchObject({ status: 0 });
-  const kept = readdirSync(survivor.folder).find((name) => name.startsWith('raft-old-'));
+  expect(await skeinCheck(['--replay', '--fix', survivor.directory], 'y\n')).toMatchObject({ status: 0 });
+  const kept = readdirSync(survivor.directory).find((name) => name.startsWith('raft-old-'));
   expect(readFileSync(path.replace('/raft/', `/${kept}/`)).equals(oldLog)).toBe(true);
 
   const founder = await group.restart(survivor);

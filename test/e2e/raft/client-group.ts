@@ -3,10 +3,10 @@ import { readFileSync } from 'node:fs';
 import { expect } from 'vitest';
 import type { RespClient } from '../../support/resp-client.ts';
 import type { Options, ServerProcess } from '../../support/server-process.ts';
-import { PATIENCE_MS } from '../../support/wait-until.ts';
+import { TIMEOUT_MS } from '../../support/wait-until.ts';
 import { ask, RaftGroup, raftInfo } from './raft-group.ts';
 
-export const PATIENT: Options = { 'raft-wait': PATIENCE_MS, 'raft-election-timeout': 2500 };
+export const PATIENT: Options = { 'raft-wait': TIMEOUT_MS, 'raft-election-timeout': 2500 };
 
 export function errorLike(pattern: RegExp): unknown {
   return expect.objectContaining({ message: expect.stringMatching(pattern) });

@@ -71,8 +71,8 @@ test('the log is compacted, and nodes that lack it get the snapshot', async () =
   const [first, , late] = await group.start(3, { 'raft-snapshot-after': '16kb', 'raft-log-keep': 0 });
   await late.kill();
   await writes.write(first, 60, 2000);
-  const isCompacted = ({ folder }: ServerProcess) =>
-    !readdirSync(`${folder}/raft/region-0`).includes('log-000000000000001');
+  const isCompacted = ({ directory }: ServerProcess) =>
+    !readdirSync(`${directory}/raft/region-0`).includes('log-000000000000001');
   await group.until('the first segments are gone', () => group.running.every(isCompacted));
   const nodes = await Promise.all([group.restart(late), group.add()]);
   await group.untilVoters(4);
@@ -88,7 +88,7 @@ test('a node with an emptied folder joins as a new one, and a last survivor is r
   await writes.write(first);
   const oldId = await field(third, 'node_id');
   await third.kill();
-  rmSync(`${third.folder}/raft`, { recursive: true });
+  rmSync(`${third.directory}/raft`, { recursive: true });
   const groupId = await field(await group.restart(third), 'group_id');
   await group.untilVoters(4);
   await group.forget(first, oldId);
@@ -111,8 +111,8 @@ test('a leader replaces its damaged snapshot, and passes on the new one', async 
   await writes.write(first);
   await ask(first, 'BGREWRITEAOF');
   await group.until('a snapshot', () => first.log().includes('saved a snapshot'));
-  const folder = `${first.folder}/raft/region-0`;
-  const path = `${folder}/${readdirSync(folder).find((name) => name.startsWith('snapshot-'))}`;
+  const directory = `${first.directory}/raft/region-0`;
+  const path = `${directory}/${readdirSync(directory).find((name) => name.startsWith('snapshot-'))}`;
   const bytes = readFileSync(path);
   bytes[bytes.length - 10] ^= 1;
   writeFileSync(path, bytes);
@@ -126,15 +126,20 @@ test('a rescue refuses a member with an unfilled region, and completes a split t
   const [first] = await group.start(2);
   await writes.write(first);
   await Promise.all(group.running.map((node) => node.kill()));
-  const folder = `${first.folder}/raft`;
-  const identity = readIdentity(systemFiles, folder)!;
-  const parts = { disk: blockingDisk(systemFiles, linkSync), folder, salt: identity.salt, segmentBytes: () => 2 ** 20 };
+  const directory = `${first.directory}/raft`;
+  const identity = readIdentity(systemFiles, directory)!;
+  const parts = {
+    disk: blockingDisk(systemFiles, linkSync),
+    directory,
+    salt: identity.salt,
+    segmentBytes: () => 2 ** 20,
+  };
   const skeinOptions = { ...CALM, raft: 'yes', 'raft-port': await freePort(), 'raft-rescue': identity.group.id };
 
   new FileStore(parts, 1).close();
   await expect(group.restart(first, { skeinOptions })).rejects.toThrow('lacks the keys of region 1');
-  expect(readIdentity(systemFiles, folder)).toEqual(identity);
-  rmSync(`${folder}/region-1`, { recursive: true });
+  expect(readIdentity(systemFiles, directory)).toEqual(identity);
+  rmSync(`${directory}/region-1`, { recursive: true });
 
   const store = new FileStore(parts, 0);
   append(store, { index: store.lastIndex + 1, term: store.vote.term, kind: 'split', bytes: encodeSplit(1) });

@@ -12,15 +12,15 @@ test.skipIf(!(await canMakeDisks()))('it hands over, and catches up when the dis
   const disk = new LoopDisk(MEGABYTES);
   onTestFinished(() => group.removeAll().then(() => disk.remove()));
   const writes = new NotedWrites(group);
-  const node = await group.add({}, { folder: disk.folder });
+  const node = await group.add({}, { directory: disk.directory });
   const others = await Promise.all([group.add(), group.add()]);
   await group.untilVoters(3);
 
-  expect(() => writeFileSync(`${disk.folder}/filler`, Buffer.alloc(MEGABYTES << 20))).toThrow('ENOSPC');
+  expect(() => writeFileSync(`${disk.directory}/filler`, Buffer.alloc(MEGABYTES << 20))).toThrow('ENOSPC');
   await writes.write(node, 5, 500_000);
   await group.leader(others);
   expect(await raftInfo(node)).toMatchObject({ raft_disk: 'full' });
-  rmSync(`${disk.folder}/filler`);
+  rmSync(`${disk.directory}/filler`);
   await writes.untilAt();
   await group.takeOver(node);
 

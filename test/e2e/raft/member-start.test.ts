@@ -19,10 +19,10 @@ afterEach(async () => {
 
 const PATIENT = { 'raft-wait': 60_000 };
 
-function newFolder(): string {
-  const folder = mkdtempSync(join(tmpdir(), 'skein-member-'));
-  onTestFinished(() => rmSync(folder, { recursive: true }));
-  return folder;
+function newDirectory(): string {
+  const directory = mkdtempSync(join(tmpdir(), 'skein-member-'));
+  onTestFinished(() => rmSync(directory, { recursive: true }));
+  return directory;
 }
 
 /** The log of a start that fails. */
@@ -47,21 +47,21 @@ test('an embedded server cannot be a member', () => {
 
 test('old data goes into a new group, and no start ignores data', async () => {
   const old = await servers.start({ command: SKEIN, options: { appendonly: 'yes' }, skeinOptions: CALM });
-  const { folder } = old;
+  const { directory } = old;
   await ask(old, 'MSET', 'a', 1, 'b', 2);
   expect(await refusal({ 'raft-join': `127.0.0.1:${old.port}` })).toContain('Does it run with raft yes?');
   await old.kill();
-  expect(await refusal({ 'raft-join': '127.0.0.1:1' }, { folder })).toContain('there is other data');
-  // a folder in its place ends the first start at its last step
-  mkdirSync(`${folder}/raft/temp-identity`, { recursive: true });
-  expect(await refusal({ raft: 'yes' }, { folder })).toContain('temp-identity');
-  rmSync(`${folder}/raft/temp-identity`, { recursive: true });
-  const founder = await group.add(PATIENT, { folder });
+  expect(await refusal({ 'raft-join': '127.0.0.1:1' }, { directory })).toContain('there is other data');
+  // a directory in its place ends the first start at its last step
+  mkdirSync(`${directory}/raft/temp-identity`, { recursive: true });
+  expect(await refusal({ raft: 'yes' }, { directory })).toContain('temp-identity');
+  rmSync(`${directory}/raft/temp-identity`, { recursive: true });
+  const founder = await group.add(PATIENT, { directory });
   expect(await ask(founder, 'DEL', 'a')).toBe(1);
   expect(JSON.stringify(await ask(founder, 'CONFIG', 'SET', 'appendonly', 'yes'))).toContain('Raft');
-  expect(await refusal({ raft: 'yes' }, { folder })).toContain('in use by another server');
+  expect(await refusal({ raft: 'yes' }, { directory })).toContain('in use by another server');
   await founder.kill();
-  expect(await refusal({ appendonly: 'yes' }, { folder })).toContain('start with --raft yes');
+  expect(await refusal({ appendonly: 'yes' }, { directory })).toContain('start with --raft yes');
   expect(await ask(await group.restart(founder), 'MGET', 'a', 'b')).toEqual([null, '2']);
 });
 
@@ -76,23 +76,23 @@ test('a join needs the password and settings that fit, and can be repeated after
   expect(await refusal({ ...member, shards: 3 })).toContain('made with shards 2');
   expect(await refusal({ ...member, 'raft-port': raftPort })).toContain('--raft-port');
   expect(await raftInfo(founder)).toMatchObject({ raft_learners: '0' });
-  const place = { folder: newFolder(), port: await freePort() };
-  mkdirSync(`${place.folder}/raft/temp-identity`, { recursive: true });
+  const place = { directory: newDirectory(), port: await freePort() };
+  mkdirSync(`${place.directory}/raft/temp-identity`, { recursive: true });
   await refusal(member, place);
   expect(await raftInfo(founder)).toMatchObject({ raft_voters: '1', raft_learners: '1' });
   expect(await ask(founder, 'SET', 'a', 1)).toBe('OK');
-  rmSync(`${place.folder}/raft/temp-identity`, { recursive: true });
+  rmSync(`${place.directory}/raft/temp-identity`, { recursive: true });
   await group.add({ ...member, shards: 0 }, place);
   await group.untilVoters(2);
   expect(await raftInfo(founder)).toMatchObject({ raft_learners: '0' });
 });
 
 test('a folder of format 1 loads; skein check and the start find damage in it', async () => {
-  const folder = newFolder();
-  cpSync(join(import.meta.dirname, 'format-1'), `${folder}/raft`, { recursive: true });
-  const check = () => run(SKEIN.program, [...SKEIN.args, 'check', folder]);
+  const directory = newDirectory();
+  cpSync(join(import.meta.dirname, 'format-1'), `${directory}/raft`, { recursive: true });
+  const check = () => run(SKEIN.program, [...SKEIN.args, 'check', directory]);
   expect(await check()).toMatchObject({ code: 0, stdout: expect.stringMatching(/region-1\/snapshot-/) });
-  const node = await group.add(PATIENT, { folder });
+  const node = await group.add(PATIENT, { directory });
   const reads = [
     ['GET', 'a'],
     ['LRANGE', 'b', 0, -1],
@@ -102,11 +102,11 @@ test('a folder of format 1 loads; skein check and the start find damage in it', 
   expect(await (await node.connect()).pipeline(reads)).toEqual(['snapshot, log', ['snapshot', 'log'], 'OK', 'log']);
   node.signal('SIGTERM');
   await node.exit();
-  const region = `${folder}/raft/region-0`;
+  const region = `${directory}/raft/region-0`;
   const path = `${region}/${readdirSync(region)
     .sort()
     .findLast((name) => name.startsWith('log-'))}`;
   writeFileSync(path, readFileSync(path).fill(255, 8, 12));
   expect(await check()).toMatchObject({ code: 1, stdout: expect.stringContaining('NOT VALID: at byte 0') });
-  expect(await refusal({ raft: 'yes' }, { folder })).toContain(`${path} is damaged at byte 0`);
+  expect(await refusal({ raft: 'yes' }, { directory })).toContain(`${path} is damaged at byte 0`);
 });

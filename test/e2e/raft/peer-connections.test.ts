@@ -157,25 +157,25 @@ test('a link that falls silent is replaced', async () => {
 });
 
 test('a snapshot arrives although its file is removed meanwhile, and a wrong byte is found', async () => {
-  const folder = mkdtempSync(join(tmpdir(), 'skein-transfer-'));
-  onTestFinished(() => rmSync(folder, { recursive: true }));
+  const directory = mkdtempSync(join(tmpdir(), 'skein-transfer-'));
+  onTestFinished(() => rmSync(directory, { recursive: true }));
   const { accepted, callee } = await startCallee();
   // as an RDB file without a checksum
   const content = Buffer.concat([randomBytes(5_000_000), Buffer.alloc(8)]);
-  writeFileSync(`${folder}/sent`, content);
+  writeFileSync(`${directory}/sent`, content);
   const head = { index: 5, term: 1, members: { nodes: [] }, shards: { first: 0, end: 1 } };
   const offer = { from: 1, to: 2, term: 1, head };
-  const sent = sendSnapshot(() => portOf(1).dial(callee, 'snapshot'), 3, offer, `${folder}/sent`);
-  rmSync(`${folder}/sent`);
+  const sent = sendSnapshot(() => portOf(1).dial(callee, 'snapshot'), 3, offer, `${directory}/sent`);
+  rmSync(`${directory}/sent`);
   await waitUntil('the connection', () => accepted.length === 1);
   expect(await accepted[0].nextJson<SnapshotNotice>()).toEqual({ region: 3, offer, bytes: content.length });
-  await receiveSnapshotFile(accepted[0], content.length, `${folder}/received`);
+  await receiveSnapshotFile(accepted[0], content.length, `${directory}/received`);
   accepted[0].sendJson({});
   await sent;
-  expect(readFileSync(`${folder}/received`).equals(content)).toBe(true);
+  expect(readFileSync(`${directory}/received`).equals(content)).toBe(true);
 
   const frames = await portOf(1).dial(callee, 'snapshot');
   frames.send(FRAME.piece, [Buffer.from('x')], 1);
   frames.sendJson({ sum: 1 });
-  await expect(receiveSnapshotFile(accepted[1], 1, `${folder}/damaged`)).rejects.toThrow('checksum');
+  await expect(receiveSnapshotFile(accepted[1], 1, `${directory}/damaged`)).rejects.toThrow('checksum');
 });

@@ -13,7 +13,7 @@ import { planOf, type RunPlan } from './fault-runs/run-plan.ts';
 import { ask, RaftGroup } from './raft-group.ts';
 
 const SEED = seedOf('RAFT_FAULT_SEED');
-const MOST_ATTEMPTS = 8;
+const MAX_ATTEMPTS = 8;
 const VIOLATION = /not linearizable|not strictly serializable|has lost|too often|two replies|misses|NOSESSION/;
 
 type PlantedFault = [name: string, kinds: string[], ...Plant[]];
@@ -95,7 +95,7 @@ describe.skipIf(!(await canRunFaults()))('fault runs', { timeout: 900_000 }, () 
   test.each(faults)('they find %s', async (_, kinds, ...plants) => {
     const changes = { kinds, plants, seconds: 0, machines: 3, regions: 1, settings: { workers: 1, shards: 2 } };
     let report = '';
-    for (let attempt = 1; attempt <= MOST_ATTEMPTS && !VIOLATION.test(report); attempt++) {
+    for (let attempt = 1; attempt <= MAX_ATTEMPTS && !VIOLATION.test(report); attempt++) {
       const result = await runInNamespace({ ...smallPlan(SEED + attempt), ...changes, faults: 2 * attempt });
       if ('failure' in result) report += `${result.failure}\n`;
     }

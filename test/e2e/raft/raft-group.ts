@@ -4,7 +4,7 @@ import type { Reply } from '../../support/reply-reader.ts';
 import type { Command } from '../../support/resp-client.ts';
 import { SKEIN, serverUnderTest } from '../../support/server-command.ts';
 import { type Options, ServerGroup, type ServerProcess, type StartOptions } from '../../support/server-process.ts';
-import { PATIENCE_MS, waitUntil } from '../../support/wait-until.ts';
+import { TIMEOUT_MS, waitUntil } from '../../support/wait-until.ts';
 
 /** On a busy machine the default timeout would cause elections that no test has asked for. */
 export const CALM: Options = { workers: 1, shards: 2, 'raft-election-timeout': 1500, 'enable-debug-command': 'yes' };
@@ -106,7 +106,7 @@ export class RaftGroup {
   /** As `waitUntil`, with the logs of the nodes in its error. */
   async until(what: string, condition: () => boolean | Promise<boolean>): Promise<void> {
     try {
-      await waitUntil(what, condition, PATIENCE_MS, POLL_MS);
+      await waitUntil(what, condition, TIMEOUT_MS, POLL_MS);
     } catch (cause) {
       throw new Error(`${(cause as Error).message}\n${this.logs()}`, { cause });
     }

@@ -2,7 +2,7 @@
 import { afterAll, afterEach, beforeAll, beforeEach, expect, onTestFinished, test } from 'vitest';
 import { decodeReply, type Reply } from '../../support/reply-reader.ts';
 import type { ServerProcess } from '../../support/server-process.ts';
-import { PATIENCE_MS } from '../../support/wait-until.ts';
+import { TIMEOUT_MS } from '../../support/wait-until.ts';
 import { ClientGroup, errorLike, PATIENT } from './client-group.ts';
 import { ask, raftInfo } from './raft-group.ts';
 
@@ -14,7 +14,7 @@ let third: ServerProcess;
 beforeAll(() => group.start(3, PATIENT).then(() => {}));
 beforeEach(async () => {
   [leader, follower, third] = await group.roles();
-  await group.configure('raft-wait', PATIENCE_MS);
+  await group.configure('raft-wait', TIMEOUT_MS);
   await ask(leader, 'FLUSHALL');
 });
 afterEach(() => group.heal());
@@ -148,7 +148,7 @@ test('a follower that is cut off keeps the bound of staleness, and commands wait
     down,
   ]);
   expect(await client.call('CLUSTER', 'INFO')).toContain('cluster_state:fail');
-  await client.must('CONFIG', 'SET', 'raft-wait', PATIENCE_MS);
+  await client.must('CONFIG', 'SET', 'raft-wait', TIMEOUT_MS);
   const waiting = (await group.connect(follower)).call('APPEND', 'a', '!');
   await leader.kill();
   third.signal('SIGCONT');

@@ -64,7 +64,7 @@ test('data, offset and journal end before the write that fails, or before its tr
 
     // A new master that never got the write continues from the same place.
     link = await reconnected(link);
-    expect(link.wish).toEqual([HISTORY, String(offset + 1)]);
+    expect(link.request).toEqual([HISTORY, String(offset + 1)]);
     expect(await infoField(client, 'slave_priority')).toBe('0');
     await link.apply(['PING']);
     await infoBecomes(client, 'slave_priority', 100);
@@ -104,14 +104,14 @@ test('a stopped replica is not ready, feeds no replica and refuses a failover, u
 
   await client.must('REPLICAOF', 'NO', 'ONE');
   expect(await readiness()).toBe(200);
-  await waitUntil('no file', () => !readdirSync(replica.folder).some((name) => name.endsWith('.apply-error')));
+  await waitUntil('no file', () => !readdirSync(replica.directory).some((name) => name.endsWith('.apply-error')));
 });
 
 test('the state outlasts a crash and a snapshot with an older offset, and ends with a full sync', async () => {
   let { link, client, replica } = await group.start();
   const { offset } = link;
   link.send([['SET', 'a', 1], UNKNOWN]);
-  await waitUntil('the file', () => readdirSync(replica.folder).includes('dump.rdb.apply-error'));
+  await waitUntil('the file', () => readdirSync(replica.directory).includes('dump.rdb.apply-error'));
   await replica.kill();
   replica = group.servers.add(await replica.restart());
   client = await replica.connect();
@@ -120,18 +120,18 @@ test('the state outlasts a crash and a snapshot with an older offset, and ends w
 
   await (await group.master.next()).fullSync(TEXT);
   await infoBecomes(client, 'slave_priority', 100);
-  expect(readdirSync(replica.folder)).not.toContain('dump.rdb.apply-error');
+  expect(readdirSync(replica.directory)).not.toContain('dump.rdb.apply-error');
   // With its place in the history, this snapshot lets the replica continue after the next crash.
   await client.must('SAVE');
   await client.must('CLIENT', 'KILL', 'TYPE', 'master');
   link = await group.master.next();
   link.resume();
   link.send([['SET', 'a', 1], UNKNOWN]);
-  await waitUntil('the file', () => readdirSync(replica.folder).includes('dump.rdb.apply-error'));
+  await waitUntil('the file', () => readdirSync(replica.directory).includes('dump.rdb.apply-error'));
   await replica.kill();
   client = await group.servers.add(await replica.restart()).connect();
   link = await group.master.next();
-  expect(link.wish).toEqual([HISTORY, String(offset + 1)]);
+  expect(link.request).toEqual([HISTORY, String(offset + 1)]);
   link.resume();
   link.send([['SET', 'a', 1]]);
   await infoBecomes(client, 'slave_repl_offset', link.offset);

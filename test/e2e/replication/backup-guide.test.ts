@@ -6,7 +6,7 @@ import { afterEach, beforeEach, expect, onTestFinished, test } from 'vitest';
 import { describeWith } from '../../support/describe-with.ts';
 import { ConnectionLost, type RespClient } from '../../support/resp-client.ts';
 import { run } from '../../support/run-program.ts';
-import { PROJECT_FOLDER, SKEIN } from '../../support/server-command.ts';
+import { PROJECT_DIRECTORY, SKEIN } from '../../support/server-command.ts';
 import { freePort, ServerGroup, type ServerProcess } from '../../support/server-process.ts';
 import { pauseFor, waitUntil } from '../../support/wait-until.ts';
 import { fileBytes, flipBit, lastIncrement } from '../crash/data-files.ts';
@@ -27,7 +27,7 @@ type Section = (typeof SECTIONS)[number];
 type Variables = Record<string, string | number>;
 
 /** Each block of commands, with its heading. */
-const BLOCKS = readFileSync(join(PROJECT_FOLDER, 'docs/guide/backup.md'), 'utf8')
+const BLOCKS = readFileSync(join(PROJECT_DIRECTORY, 'docs/guide/backup.md'), 'utf8')
   .split(/^## /m)
   .flatMap((text) =>
     [...text.matchAll(/^```sh\n(.*?)^```/gms)].map(([, block]) => [text.split('\n')[0], block] as const),
@@ -41,20 +41,22 @@ const DELAY_MS = 100;
 const LIBRARY = "#!lua name=kept\nredis.register_function('seven', function() return 7 end)";
 
 const servers = new ServerGroup();
-let folder: string;
+let directory: string;
 
 beforeEach(() => {
-  folder = mkdtempSync(join(tmpdir(), 'skein-backup-'));
-  writeFileSync(join(folder, 'skein'), `#!/bin/sh\nexec "${SKEIN.program}" "${SKEIN.args[0]}" "$@"\n`, { mode: 0o755 });
+  directory = mkdtempSync(join(tmpdir(), 'skein-backup-'));
+  writeFileSync(join(directory, 'skein'), `#!/bin/sh\nexec "${SKEIN.program}" "${SKEIN.args[0]}" "$@"\n`, {
+    mode: 0o755,
+  });
 });
 afterEach(async () => {
   await servers.removeAll();
-  rmSync(folder, { recursive: true, force: true });
+  rmSync(directory, { recursive: true, force: true });
 });
 
 function environment(variables: Variables): Record<string, string> {
   return {
-    ...{ PATH: `${folder}:${process.env['PATH']}`, BACKUP: join(folder, 'backup.rdb') },
+    ...{ PATH: `${directory}:${process.env['PATH']}`, BACKUP: join(directory, 'backup.rdb') },
     ...{ HOST: '127.0.0.1', FAR_HOST: '127.0.0.1' },
     ...Object.fromEntries(Object.entries(variables).map(([name, value]) => [name, String(value)])),
   };
@@ -72,7 +74,7 @@ async function startIn(dir: string): Promise<ServerProcess> {
   // the shell ignores the options that ServerProcess adds
   const args = ['-euc', `exec ${COMMANDS.get('Start the server')}`];
   const env = environment({ DIR: dir, PORT: port });
-  return servers.start({ command: { kind: 'skein', program: 'sh', args }, folder: dir, port, env });
+  return servers.start({ command: { kind: 'skein', program: 'sh', args }, directory: dir, port, env });
 }
 
 async function filledServer(): Promise<ServerProcess> {
@@ -144,10 +146,10 @@ describeWith(['redis-cli'], 'docs/guide/backup.md', () => {
     const server = await filledServer();
     const writer = new Writer(await server.connect());
     const before = await writer.progress();
-    await follow(section, { PORT: server.port, DIR: server.folder });
+    await follow(section, { PORT: server.port, DIR: server.directory });
     const after = await writer.progress();
     await server.kill();
-    const DIR = join(folder, 'new');
+    const DIR = join(directory, 'new');
     await follow('Restore into an empty folder', { DIR });
     const restored = await startIn(DIR);
     const found = await transactionsIn(restored);
@@ -161,7 +163,7 @@ describeWith(['redis-cli'], 'docs/guide/backup.md', () => {
 
   test('restore over a damaged data set; a damaged backup changes nothing', async () => {
     const server = await filledServer();
-    const DIR = server.folder;
+    const DIR = server.directory;
     const before = await new Writer(await server.connect()).progress();
     await follow('Back up on the server', { PORT: server.port, DIR });
     server.signal('SIGTERM');
@@ -172,8 +174,8 @@ describeWith(['redis-cli'], 'docs/guide/backup.md', () => {
     await expect(follow('Find damage', { DIR })).rejects.toThrow(/Not all files are valid/);
     await expect(startIn(DIR)).rejects.toThrow(/shard-1/);
 
-    const BACKUP = join(folder, 'torn.rdb');
-    writeFileSync(BACKUP, readFileSync(join(folder, 'backup.rdb')).subarray(0, -100));
+    const BACKUP = join(directory, 'torn.rdb');
+    writeFileSync(BACKUP, readFileSync(join(directory, 'backup.rdb')).subarray(0, -100));
     const files = readdirSync(DIR);
     await expect(follow('Restore over a damaged data set', { DIR, BACKUP })).rejects.toThrow(/Not all files are valid/);
     expect(readdirSync(DIR)).toEqual(files);
@@ -199,7 +201,7 @@ describeWith(['redis-cli'], 'docs/guide/backup.md', () => {
     link.cut();
     await catchUp();
     expect(await (await master.connect()).must('INFO', 'stats')).toMatch(/sync_full:1\r\nsync_partial_ok:1\r/);
-    await follow('Back up on the server', { PORT: far.port, DIR: far.folder });
+    await follow('Back up on the server', { PORT: far.port, DIR: far.directory });
 
     const confirmed = writer.acknowledged;
     const begunMs = Date.now();

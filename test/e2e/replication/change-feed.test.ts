@@ -209,7 +209,7 @@ describe('BLOCK', () => {
 });
 
 test('with appendfsync always a reader gets a change only after its sync', async () => {
-  const gate = join(server.folder, 'no-sync');
+  const gate = join(server.directory, 'no-sync');
   const text = 'fs.fdatasyncSync(fd);';
   const nap = 'Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 20)';
   // every sync is slow, so the journal thread does them and the worker goes on

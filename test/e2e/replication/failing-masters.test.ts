@@ -6,7 +6,7 @@ import { frame, type RespClient } from '../../support/resp-client.ts';
 import { SKEIN, STOCK } from '../../support/server-command.ts';
 import { ServerGroup, ServerProcess, type StartOptions } from '../../support/server-process.ts';
 import { cutFile, fileBytes, lastIncrement } from '../crash/data-files.ts';
-import { eventually, haveSameDigest, PATIENCE_MS, shows, untilShown } from './info-waits.ts';
+import { eventually, haveSameDigest, shows, TIMEOUT_MS, untilShown } from './info-waits.ts';
 
 const servers = new ServerGroup();
 afterEach(() => servers.removeAll());
@@ -61,16 +61,16 @@ describeWith(['redis-server'], 'a master', () => {
     const replicas = [await (await start()).connect(), await (await start({ command: STOCK })).connect()];
     for (const replica of replicas) await replica.must('REPLICAOF', '127.0.0.1', master.port);
     await writer.must('SET', 'kept', 1);
-    expect(await writer.call('WAIT', 2, PATIENCE_MS)).toBe(2);
-    const files = [0, 1].map((shard) => lastIncrement(master.folder, shard));
+    expect(await writer.call('WAIT', 2, TIMEOUT_MS)).toBe(2);
+    const files = [0, 1].map((shard) => lastIncrement(master.directory, shard));
     const lengths = files.map(fileBytes);
     await writer.must('SET', 'lost', 1);
-    expect(await writer.call('WAIT', 2, PATIENCE_MS)).toBe(2);
+    expect(await writer.call('WAIT', 2, TIMEOUT_MS)).toBe(2);
     await master.kill();
     // as a power failure does with appendfsync everysec
     for (const [shard, file] of files.entries()) cutFile(file, lengths[shard]);
 
-    const again = await start({ folder: master.folder });
+    const again = await start({ directory: master.directory });
     const admin = await again.connect();
     for (const replica of replicas) {
       await replica.must('REPLICAOF', '127.0.0.1', again.port);
@@ -93,10 +93,10 @@ describeWith(['redis-server'], 'a master', () => {
     const other = await start({ command: STOCK });
     await (await other.connect()).must('SET', 'key', 'value');
     let server = await start({ config: '' });
-    const { folder } = server;
+    const { directory } = server;
     const killAndStart = async (): Promise<RespClient> => {
       await server.kill();
-      server = await start({ folder, command: { ...SKEIN, args: [...SKEIN.args, `${folder}/server.conf`] } });
+      server = await start({ directory, command: { ...SKEIN, args: [...SKEIN.args, `${directory}/server.conf`] } });
       return server.connect();
     };
     await changeRole(await server.connect(), '127.0.0.1', other.port);

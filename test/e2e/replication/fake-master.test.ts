@@ -6,7 +6,7 @@ import { expect, test } from 'vitest';
 import { describeWith } from '../../support/describe-with.ts';
 import { type Command, frame } from '../../support/resp-client.ts';
 import { SKEIN } from '../../support/server-command.ts';
-import { PATIENCE_MS, waitUntil } from '../../support/wait-until.ts';
+import { TIMEOUT_MS, waitUntil } from '../../support/wait-until.ts';
 import { fill } from '../migrate/large-keys.ts';
 import { HISTORY, infoBecomes, infoField, numberedKeys, snapshotOf } from './scripted-master.ts';
 import { ScriptedReplicas } from './scripted-replicas.ts';
@@ -26,7 +26,7 @@ test('the database outlasts a lost link; a cut command or transaction leaves not
     const { offset } = link;
     link.socket.end(bytes);
     link = await group.master.next();
-    expect(link.wish).toEqual([HISTORY, String(offset + 1)]);
+    expect(link.request).toEqual([HISTORY, String(offset + 1)]);
     link.resume();
     await link.apply(['INCR', 'n']);
   }
@@ -49,7 +49,7 @@ test('a replica answers while it builds the value of a long RESTORE, and a lost 
   const before = await usedBytes();
   const { offset } = link;
   link.send([restore]);
-  await waitUntil('a part of the value', async () => (await usedBytes()) > before + 2e6, PATIENCE_MS, 0);
+  await waitUntil('a part of the value', async () => (await usedBytes()) > before + 2e6, TIMEOUT_MS, 0);
   expect(
     await client.pipeline([
       ['EXISTS', 'k'],
@@ -57,7 +57,7 @@ test('a replica answers while it builds the value of a long RESTORE, and a lost 
     ]),
   ).toEqual([0, 1]);
   link = await group.master.next();
-  expect(link.wish).toEqual([HISTORY, String(offset + 1)]);
+  expect(link.request).toEqual([HISTORY, String(offset + 1)]);
   await waitUntil('the memory is free', async () => (await usedBytes()) < before + 2e6);
   link.resume();
   await link.apply(restore, ['SADD', 'k', 'more']);
@@ -135,7 +135,7 @@ test('the master is a client: CLIENT LIST, MONITOR, blocked readers, CLIENT PAUS
   await client.must('CLIENT', 'UNPAUSE');
   await link.apply();
   expect(await client.call('CLIENT', 'KILL', 'TYPE', 'master')).toBe(1);
-  expect((await group.master.next()).wish).toEqual([HISTORY, String(link.offset + 1)]);
+  expect((await group.master.next()).request).toEqual([HISTORY, String(link.offset + 1)]);
 });
 
 test('no command of the master runs after CLIENT KILL', async () => {
@@ -148,7 +148,7 @@ test('no command of the master runs after CLIENT KILL', async () => {
   link.send([['SET', 'late', 1]]);
   replica.signal('SIGCONT');
   expect(await killed).toBe(1);
-  expect((await group.master.next()).wish).toEqual([HISTORY, String(offset + 1)]);
+  expect((await group.master.next()).request).toEqual([HISTORY, String(offset + 1)]);
   expect(await client.call('EXISTS', 'late')).toBe(0);
 });
 
@@ -206,7 +206,7 @@ describeWith(['prlimit'], 'a full disk', () => {
     await link.apply();
     link.socket.end();
     (await group.master.next()).sendSnapshot(snapshotOf({ long }));
-    expect((await group.master.next()).wish).toEqual([HISTORY, String(link.offset + 1)]);
+    expect((await group.master.next()).request).toEqual([HISTORY, String(link.offset + 1)]);
     limit('unlimited');
     await infoBecomes(client, 'aof_last_write_status', 'ok');
     await client.must('DEBUG', 'RELOAD');

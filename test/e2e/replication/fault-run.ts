@@ -3,7 +3,7 @@
  * still the same, no answered write may be lost; if the replica was promoted, none that it had acknowledged.
  */
 import { waitUntil } from '../../support/wait-until.ts';
-import { eventually, haveSameDigest, PATIENCE_MS } from './info-waits.ts';
+import { eventually, haveSameDigest, TIMEOUT_MS } from './info-waits.ts';
 import { BALLAST_KEYS, type Link, type Member, type ServerPair } from './server-pair.ts';
 import { type Promised, UniqueWriter } from './unique-writer.ts';
 
@@ -79,7 +79,7 @@ async function run<L extends Link>(pair: ServerPair<L>, fault: Fault<L>, digestM
 export function runFault<L extends Link>(
   pair: ServerPair<L>,
   fault: Fault<L>,
-  digestMs = PATIENCE_MS,
+  digestMs = TIMEOUT_MS,
 ): Promise<Outcome> {
   return run(pair, fault, digestMs).catch((cause: Error) => {
     throw new Error(`${fault.name}: ${cause.message}\n${pair.describe()}`, { cause });

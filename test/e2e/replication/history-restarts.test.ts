@@ -28,7 +28,7 @@ test.each(PERSISTENCE)(
     await link.apply(['SELECT', 3], ['SET', 'a', 1, 'PXAT', 1000]);
     const client = await (await restarted(replica)).connect();
     const next = await group.master.next();
-    expect(next.wish).toEqual([HISTORY, String(link.offset + 1)]);
+    expect(next.request).toEqual([HISTORY, String(link.offset + 1)]);
     next.resume();
     await next.apply(['PERSIST', 'a']);
     await client.must('SELECT', 3);
@@ -65,7 +65,7 @@ test.each(PERSISTENCE)(
 
 test('a saved offset does not count for a journal that has changed since', async () => {
   const { replica } = await group.start(JOURNAL);
-  const path = `${replica.folder}/journal/skein.replication`;
+  const path = `${replica.directory}/journal/skein.replication`;
   replica.signal('SIGTERM');
   await replica.exit();
   const saved = readFileSync(path);
@@ -76,14 +76,14 @@ test('a saved offset does not count for a journal that has changed since', async
   await second.kill();
   writeFileSync(path, saved);
   group.servers.add(await second.restart());
-  expect((await group.master.next()).wish).toEqual(['?', '-1']);
+  expect((await group.master.next()).request).toEqual(['?', '-1']);
 });
 
 test('no offset is saved for a journal that leaves keys out', async () => {
   const { replica, client } = await group.start(JOURNAL);
   await client.must('CONFIG', 'SET', 'durability-rule', 'cache:* none');
   await restarted(replica);
-  expect((await group.master.next()).wish).toEqual(['?', '-1']);
+  expect((await group.master.next()).request).toEqual(['?', '-1']);
 });
 
 test('a promotion and CONFIG REWRITE in one EXEC outlast kill -9', async () => {
@@ -98,7 +98,7 @@ test('a promotion and CONFIG REWRITE in one EXEC outlast kill -9', async () => {
     ['INCR', 'a'],
   ]);
   await server.kill();
-  const again = await server.restart({ config: readFileSync(`${server.folder}/server.conf`, 'utf8') });
+  const again = await server.restart({ config: readFileSync(`${server.directory}/server.conf`, 'utf8') });
   expect(await (await group.servers.add(again).connect()).call('INCR', 'a')).toBe(3);
 });
 

@@ -2,11 +2,11 @@
 import type { RespClient } from '../../support/resp-client.ts';
 import { waitUntil } from '../../support/wait-until.ts';
 
-export const PATIENCE_MS = 60_000;
+export const TIMEOUT_MS = 60_000;
 const POLL_MS = 20;
 
 export function eventually(what: string, condition: () => boolean | Promise<boolean>): Promise<void> {
-  return waitUntil(what, condition, PATIENCE_MS, POLL_MS);
+  return waitUntil(what, condition, TIMEOUT_MS, POLL_MS);
 }
 
 export async function shows(client: RespClient, pattern: RegExp): Promise<boolean> {

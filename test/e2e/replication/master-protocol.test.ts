@@ -96,7 +96,7 @@ describe('a snapshot', () => {
     await client.must('CONFIG', 'SET', 'rdb-key-save-delay', 0);
     expect(await second.takeSnapshot()).toEqual(await first.takeSnapshot());
     expect(await second.takeCommands(2)).toEqual(['SELECT 0', 'SET a 2']);
-    await waitUntil('no file is left', () => readdirSync(master.folder).length === 0);
+    await waitUntil('no file is left', () => readdirSync(master.directory).length === 0);
   });
 
   test('without a disk waits for repl-diskless-sync-max-replicas, and outlives a replica that stops reading', async () => {

@@ -3,7 +3,7 @@ import { afterEach, expect, test } from 'vitest';
 import type { RespClient } from '../../support/resp-client.ts';
 import { type ReferenceName, referenceServer, SKEIN } from '../../support/server-command.ts';
 import { ServerGroup } from '../../support/server-process.ts';
-import { PATIENCE_MS, untilShown } from './info-waits.ts';
+import { TIMEOUT_MS, untilShown } from './info-waits.ts';
 import { infoBecomes, infoField } from './scripted-master.ts';
 
 const servers = new ServerGroup();
@@ -38,7 +38,7 @@ for (const name of ['redis-8.8', 'valkey-9.1'] as const) {
     const reads = lines.filter(([first]) => first === '?').map((words) => words.slice(1));
     for (const words of lines) if (words[0] !== '?') await master.must(...words);
     const expected = await master.pipeline(reads);
-    await master.must('WAIT', 1, PATIENCE_MS / 10);
+    await master.must('WAIT', 1, TIMEOUT_MS / 10);
     expect(await infoField(replica, 'master_apply_error')).toBeUndefined();
     await infoBecomes(replica, 'slave_repl_offset', (await infoField(master, 'master_repl_offset'))!);
     expect(await replica.pipeline(reads)).toEqual(expected);
@@ -56,7 +56,7 @@ for (const name of ['redis-8.8', 'valkey-9.1'] as const) {
 test.runIf(referenceServer('redis-8.8'))('WAIT, WAITAOF and FAILOVER do not rely on a stopped replica', async () => {
   const [master, replica] = await startPair('redis-8.8');
   await master.must('SET', 'a', 1);
-  expect(await master.must('WAITAOF', 0, 1, PATIENCE_MS)).toEqual([expect.anything(), 1]);
+  expect(await master.must('WAITAOF', 0, 1, TIMEOUT_MS)).toEqual([expect.anything(), 1]);
   await master.must('ARSET', 'array', 0, 'x');
   await infoBecomes(replica, 'slave_priority', 0);
   expect(await master.must('WAIT', 1, 300)).toBe(0);

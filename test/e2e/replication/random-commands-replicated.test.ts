@@ -14,7 +14,7 @@ import { type ServerCommand, SKEIN, STOCK } from '../../support/server-command.t
 import { ServerGroup, type ServerProcess } from '../../support/server-process.ts';
 import { waitUntil } from '../../support/wait-until.ts';
 import type { Words } from '../differential/arbitrary-parts.ts';
-import { PATIENCE_MS, untilShown } from './info-waits.ts';
+import { TIMEOUT_MS, untilShown } from './info-waits.ts';
 import { DATABASES, pipelines } from './replicated-arbitraries.ts';
 
 const COMMANDS = Number(process.env['REPLICATED_COMMANDS'] ?? 4000);
@@ -98,7 +98,7 @@ async function differences(master: RespClient, replica: RespClient, sent: Words[
 async function expectSameState(master: RespClient, replica: RespClient, sent: Words[][]): Promise<void> {
   const states = () => Promise.all([stateOf(master), stateOf(replica)]);
   try {
-    await waitUntil('equal data', async () => isDeepStrictEqual(...(await states())), PATIENCE_MS / 2, 1);
+    await waitUntil('equal data', async () => isDeepStrictEqual(...(await states())), TIMEOUT_MS / 2, 1);
   } catch (error) {
     const [expected, found] = await states();
     expect(found, `${REPLAY}\n${await differences(master, replica, sent)}\n`).toEqual(expected);
@@ -122,7 +122,7 @@ describeWith(['redis-server'], `replicas have the data of their master after ${C
       await master.must('SET', 'commands', count);
       for (const replica of replicas) {
         const hasAll = async () => (await replica.call('GET', 'commands')) === String(count);
-        await waitUntil(`the replica has all commands; ${REPLAY}`, hasAll, PATIENCE_MS, 1);
+        await waitUntil(`the replica has all commands; ${REPLAY}`, hasAll, TIMEOUT_MS, 1);
         await expectSameState(master, replica, sent);
       }
       for (const replica of chain.slice(1)) expect(replica.log(), REPLAY).not.toContain('CRITICAL');

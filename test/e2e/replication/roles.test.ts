@@ -75,9 +75,9 @@ describeWith(['redis-server'], 'roles', () => {
     const master = await start(STOCK);
     const writer = await master.connect();
     await writer.must('MSET', 'a', '1', 'b', '2');
-    const folder = mkdtempSync(join(tmpdir(), 'skein-replica-'));
+    const directory = mkdtempSync(join(tmpdir(), 'skein-replica-'));
     const replicaOptions = { appendonly: 'yes', replicaof: ['127.0.0.1', String(master.port)] };
-    const replica = await start(SKEIN, replicaOptions, { folder });
+    const replica = await start(SKEIN, replicaOptions, { directory });
     const reader = await replica.connect();
     await isUp(reader);
     expect((await reader.callRaw(['SET', 'a', '2'])).toString()).toMatch(/^-READONLY/);
@@ -91,7 +91,7 @@ describeWith(['redis-server'], 'roles', () => {
     await writer.must('SET', 'c', '3');
     expect(await writer.call('WAIT', 1, 10_000)).toBe(1);
     await replica.kill();
-    const alone = await start(SKEIN, { appendonly: 'yes' }, { folder });
+    const alone = await start(SKEIN, { appendonly: 'yes' }, { directory });
     expect(await (await alone.connect()).call('MGET', 'a', 'b', 'c')).toEqual(['1', '2', '3']);
   });
 

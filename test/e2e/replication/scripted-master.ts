@@ -39,7 +39,7 @@ export function infoBecomes(client: RespClient, name: string, value: string | nu
 export class ScriptedLink {
   readonly socket: net.Socket;
   /** Arguments of PSYNC. */
-  wish: string[] = [];
+  request: string[] = [];
   /** Behind the last command that was sent. */
   offset = 0;
   /** Of the last ACK. */
@@ -68,7 +68,7 @@ export class ScriptedLink {
   }
 
   resume(id = HISTORY): void {
-    this.offset = Number(this.wish[1]) - 1;
+    this.offset = Number(this.request[1]) - 1;
     this.socket.write(`+CONTINUE ${id}\r\n`);
   }
 
@@ -135,7 +135,7 @@ export class ScriptedMaster {
 
   private answer(link: ScriptedLink, [name, ...words]: string[]): void {
     if (name === 'PSYNC') {
-      link.wish = words;
+      link.request = words;
       this.waiting.push(link);
     } else if (words[0] === 'ACK')
       [link.acked, link.synced] = [Number(words[1]), words[2] === 'FACK' ? Number(words[3]) : -1];

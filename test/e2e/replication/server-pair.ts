@@ -59,13 +59,13 @@ export class Member {
       ...this.options,
       options: { ...OPTIONS, ...this.options.options, ...more },
       skeinOptions: { workers: 2, shards: 2 + 2 * this.end },
-      folder: this.process?.folder,
+      directory: this.process?.directory,
     });
     this.admin = await this.connect();
   }
 
   connect(): Promise<RespClient> {
-    return RespClient.connect(join(this.process.folder, SOCKET));
+    return RespClient.connect(join(this.process.directory, SOCKET));
   }
 
   async set(settings: Readonly<Record<string, string | number>>): Promise<void> {

@@ -67,7 +67,7 @@ test('swapdb serves the old data until the swap, which breaks watches and caches
   expect(await stateOf(client)).toEqual(STATES.old);
   for (const command of [['REPLICAOF', 'NO', 'ONE'], ['BGSAVE'], ['CONFIG', 'SET', 'appendonly', 'yes']])
     expect(String(await client.callRaw(command))).toMatch(/^-LOADING/);
-  expect(readdirSync(replica.folder).filter((name) => name.endsWith('.rdb'))).toEqual([]);
+  expect(readdirSync(replica.directory).filter((name) => name.endsWith('.rdb'))).toEqual([]);
   const [cache, ...watchers] = await Promise.all([0, 1, 2, 3].map(() => replica.connect()));
   for (const [i, key] of ['old1', 'new1', 'neither'].entries()) await watchers[i].must('WATCH', key);
   await client.must('CLIENT', 'TRACKING', 'ON', 'REDIRECT', Number(await cache.must('CLIENT', 'ID')));
@@ -86,7 +86,7 @@ test('swapdb hides data of another history, and has it back with its offset if t
   const { client, link: first } = await group.start(SWAPDB, OLD);
   const link = await halfSent(first, 'b'.repeat(40));
   await infoBecomes(client, 'loading', 1);
-  expect((await reconnected(link)).wish).toEqual([HISTORY, String(first.offset + 1)]);
+  expect((await reconnected(link)).request).toEqual([HISTORY, String(first.offset + 1)]);
   expect(await stateOf(client)).toEqual(STATES.old);
 });
 
@@ -114,13 +114,13 @@ test.each([
 test('a replica that has lost its data in a failed load does not ask to continue', async () => {
   const { client, link } = await group.start({}, OLD);
   (await reconnected(link)).sendSnapshot(NEW.subarray(0, HALF));
-  expect((await group.master.next()).wish[0]).not.toBe(HISTORY);
+  expect((await group.master.next()).request[0]).not.toBe(HISTORY);
   expect(await client.call('DBSIZE')).toBe(0);
 });
 
 test('on-empty-db uses a file only if there is data; it becomes dump.rdb unless rdb-del-sync-files is set', async () => {
   let { client, link, replica } = await group.start({ 'repl-diskless-load': 'on-empty-db', save: '' }, OLD);
-  const files = (): string[] => readdirSync(replica.folder).filter((name) => name.endsWith('.rdb'));
+  const files = (): string[] => readdirSync(replica.directory).filter((name) => name.endsWith('.rdb'));
   expect(files()).toEqual([]);
   for (const removes of ['yes', 'no']) {
     await client.must('CONFIG', 'SET', 'rdb-del-sync-files', removes);
@@ -143,7 +143,7 @@ test('values that are longer than the pipe arrive, and serve blocked readers', a
   await link.apply(['FLUSHALL']);
   const entries = (await replica.connect()).call('XREAD', 'BLOCK', 0, 'STREAMS', 's', 0);
   await infoBecomes(client, 'blocked_clients', 1);
-  link = await (await reconnected(link)).fullSync(readFileSync(`${replica.folder}/dump.rdb`));
+  link = await (await reconnected(link)).fullSync(readFileSync(`${replica.directory}/dump.rdb`));
   expect(await entries).toEqual([['s', [['1-1', ['f', 'v']]]]]);
   expect(await client.must('DEBUG', 'DIGEST')).toEqual(digest);
 });
@@ -182,7 +182,7 @@ test.each(['swapdb', 'disabled'])('%s: the journal is whole after kill -9 in eac
     await replica.kill();
     replica = group.servers.add(await replica.restart());
     [client, link] = [await replica.connect(), await group.master.next()];
-    expect(link.wish).toEqual(['?', '-1']);
+    expect(link.request).toEqual(['?', '-1']);
   };
   await halfSent(link);
   await infoBecomes(client, 'master_sync_read_bytes', HALF - MARK.length);

@@ -12,17 +12,17 @@ import { haveSameDigest, untilShown } from '../replication/info-waits.ts';
 
 const KEYS = Number(process.env['CLOCK_STEP_KEYS'] ?? 10_000);
 const HOUR = 3_600_000;
-const folder = mkdtempSync(join(tmpdir(), 'skein-clock-'));
+const directory = mkdtempSync(join(tmpdir(), 'skein-clock-'));
 const servers = new ServerGroup();
 const groups: RaftGroup[] = [];
 let clocks = 0;
 
 afterEach(() => Promise.all([servers.removeAll(), ...groups.splice(0).map((group) => group.removeAll())]));
-afterAll(() => rmSync(folder, { recursive: true }));
+afterAll(() => rmSync(directory, { recursive: true }));
 
 /** The system clock of the servers that are started with `start`. */
 class ShiftedClock {
-  private readonly path = join(folder, `shift-${clocks++}`);
+  private readonly path = join(directory, `shift-${clocks++}`);
   readonly start = {
     env: { CLOCK_SHIFT_FILE: this.path },
     nodeOptions: ['--import', new URL('shifted-clock.ts', import.meta.url).href],

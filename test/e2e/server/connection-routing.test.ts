@@ -14,7 +14,7 @@ afterEach(() => servers.removeAll());
 async function start(options: Options = {}, other: Partial<StartOptions> = {}) {
   const skeinOptions = { workers: 2, shards: 2, 'enable-debug-command': 'yes', unixsocket: 'admin.sock', ...options };
   const server = await servers.start({ command: SKEIN, skeinOptions, ...other });
-  const admin = await RespClient.connect(join(server.folder, 'admin.sock'));
+  const admin = await RespClient.connect(join(server.directory, 'admin.sock'));
   const info = async (field: string): Promise<number> =>
     Number(new RegExp(`\\b${field}:([\\d.]+)`).exec(String(await admin.must('INFO')))![1]);
   const reaches = (field: string, value: number): Promise<void> =>

@@ -5,38 +5,38 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { RespClient } from '../../support/resp-client.ts';
-import { PROJECT_FOLDER, SKEIN, serverUnderTest } from '../../support/server-command.ts';
+import { PROJECT_DIRECTORY, SKEIN, serverUnderTest } from '../../support/server-command.ts';
 import { freePort, ServerGroup, type ServerProcess } from '../../support/server-process.ts';
 import { waitUntil } from '../../support/wait-until.ts';
 
 /** test/support/node-versions.ts names a Skein on another version of Node.js. */
 const command = serverUnderTest().kind === 'skein' ? serverUnderTest() : SKEIN;
 const servers = new ServerGroup();
-const folder = mkdtempSync(join(tmpdir(), 'skein-test-'));
-const modeOf = (name: string): number => statSync(join(folder, name)).mode & 0o777;
+const directory = mkdtempSync(join(tmpdir(), 'skein-test-'));
+const modeOf = (name: string): number => statSync(join(directory, name)).mode & 0o777;
 const commandLineOf = (pid: number): string => readFileSync(`/proc/${pid}/cmdline`, 'latin1');
 let server: ServerProcess;
 let client: RespClient;
 
 beforeAll(async () => {
-  writeFileSync(join(folder, 'users.acl'), 'user default on >hunter1 ~* &* +@all\n');
+  writeFileSync(join(directory, 'users.acl'), 'user default on >hunter1 ~* &* +@all\n');
   const options = {
     ...{ requirepass: 'hunter1', MASTERAUTH: 'hunter2', 'tls-key-file-pass': 'hunter3', aclfile: 'users.acl' },
     ...{
-      unixsocket: join(folder, 'socket'),
+      unixsocket: join(directory, 'socket'),
       unixsocketperm: 600,
       'cluster-enabled': 'yes',
       'cluster-port': await freePort(),
     },
   };
   const skeinOptions = { workers: 1, shards: 1 };
-  server = await servers.start({ command, folder, config: '', options, skeinOptions, startsOver: true });
-  client = await RespClient.connect(join(folder, 'socket'));
+  server = await servers.start({ command, directory, config: '', options, skeinOptions, startsOver: true });
+  client = await RespClient.connect(join(directory, 'socket'));
   await client.must('AUTH', 'hunter1');
 });
 afterAll(async () => {
   await servers.removeAll();
-  rmSync(folder, { recursive: true });
+  rmSync(directory, { recursive: true });
 });
 
 test.runIf(process.platform === 'linux')(
@@ -45,7 +45,7 @@ test.runIf(process.platform === 'linux')(
     expect(commandLineOf(server.pid)).toContain(`--port ${server.port}`);
     expect(commandLineOf(server.pid)).not.toContain('hunter');
     const args = ['src/main.ts', 'cli', '-p', String(server.port), '-a', 'hunter1', 'SUBSCRIBE', 'news'];
-    const cli = spawn(process.execPath, args, { cwd: PROJECT_FOLDER, stdio: 'ignore' });
+    const cli = spawn(process.execPath, args, { cwd: PROJECT_DIRECTORY, stdio: 'ignore' });
     try {
       await waitUntil('the client', async () => String(await client.call('PUBSUB', 'CHANNELS')) === 'news');
       expect(commandLineOf(cli.pid!)).not.toContain('hunter');
@@ -63,7 +63,7 @@ test.each([
 ])('%s keeps its mode when %j replaces it', async (name, command) => {
   await client.must(...command);
   for (const mode of [0o600, 0o640]) {
-    chmodSync(join(folder, name), mode);
+    chmodSync(join(directory, name), mode);
     await client.must(...command);
     expect(modeOf(name)).toBe(mode);
   }
@@ -74,7 +74,7 @@ test('a Raft member takes the rights of other users from the identity file of an
     command,
     skeinOptions: { workers: 1, shards: 1, raft: 'yes', 'raft-port': await freePort() },
   });
-  const path = join(member.folder, 'raft', 'identity');
+  const path = join(member.directory, 'raft', 'identity');
   await member.kill();
   chmodSync(path, 0o644);
   servers.add(await member.restart());

@@ -9,10 +9,10 @@ import { ServerGroup } from '../../support/server-process.ts';
 import { waitUntil } from '../../support/wait-until.ts';
 
 const servers = new ServerGroup();
-const folder = mkdtempSync(join(tmpdir(), 'skein-memory-rules-'));
+const directory = mkdtempSync(join(tmpdir(), 'skein-memory-rules-'));
 afterAll(async () => {
   await servers.removeAll();
-  rmSync(folder, { recursive: true, force: true });
+  rmSync(directory, { recursive: true, force: true });
 });
 
 const RULES = ['cache:*', '300kb', 'allkeys-lru', 'queue:*', '0', 'noeviction', 'db:1', '1mb', 'allkeys-random'];
@@ -57,7 +57,7 @@ async function write(client: RespClient, number: number): Promise<void> {
 test('bytes by rule, with writes during changes of the rules, after DEBUG RELOAD and after a restart', async () => {
   const start = {
     command: SKEIN,
-    folder,
+    directory,
     options: { appendonly: 'yes', 'enable-debug-command': 'yes' },
     skeinOptions: { workers: 2, shards: 2, 'memory-rule': RULES },
   };

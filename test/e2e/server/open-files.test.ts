@@ -29,19 +29,19 @@ describeSkein('few open files', () => {
       const command = { ...SKEIN, program: 'prlimit', args: ['--nofile=200', SKEIN.program, ...SKEIN.args] };
       const server = await servers.start({ command, options, skeinOptions });
       const client = await server.connect();
-      const most = Number(((await client.must('CONFIG', 'GET', 'maxclients')) as string[])[1]);
-      expect(most).toBeGreaterThan(20);
-      expect(server.log()).toContain(`maxclients has been reduced to ${most}: the system allows 200 open files`);
+      const max = Number(((await client.must('CONFIG', 'GET', 'maxclients')) as string[])[1]);
+      expect(max).toBeGreaterThan(20);
+      expect(server.log()).toContain(`maxclients has been reduced to ${max}: the system allows 200 open files`);
       const others = await Promise.all(Array.from({ length: 250 }, () => server.connect().catch(() => null)));
       const answers = await Promise.all(others.map((one) => one?.call('PING').catch(() => null) ?? null));
-      expect(answers.filter((answer) => answer === 'PONG').length).toBe(most - 1);
+      expect(answers.filter((answer) => answer === 'PONG').length).toBe(max - 1);
       // who was turned away is gone, although it does not close its end
       const open = (): number => readdirSync(`/proc/${server.pid}/fd`).length;
       await waitUntil('free file numbers', () => open() < 200 - 16);
       await client.must('BGREWRITEAOF');
       await waitUntil('the rewrite', async () => /aof_rewrites:1\r/.test(String(await client.call('INFO'))));
       await client.must('SAVE');
-      expect(refusal(await client.call('CONFIG', 'SET', 'maxclients', most + 50))).toMatch(
+      expect(refusal(await client.call('CONFIG', 'SET', 'maxclients', max + 50))).toMatch(
         /not able to handle the specified number of clients, try with \d+/,
       );
       expect(await client.call('CONFIG', 'SET', 'maxclients', 10)).toBe('OK');

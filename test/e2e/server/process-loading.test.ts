@@ -23,8 +23,8 @@ const START: StartOptions = {
 const started = (plants: readonly Plant[] = []) => servers.start({ ...START, ...planted(plants) });
 
 /** All bytes of a data set. */
-function contents(folder: string): Record<string, string> {
-  const root = join(folder, 'appendonlydir');
+function contents(directory: string): Record<string, string> {
+  const root = join(directory, 'appendonlydir');
   const names = readdirSync(root, { recursive: true, encoding: 'utf8' }).filter((name) => /\.aof|manifest/.test(name));
   return Object.fromEntries(names.map((name) => [name, readFileSync(join(root, name), 'latin1')]));
 }
@@ -36,7 +36,7 @@ async function loadingServer(plants: readonly Plant[] = []): Promise<ServerProce
   await client.pipeline(Array.from({ length: 400 }, (_, i) => ['SET', `k:${i}`, i]));
   await first.kill();
   const options = { ...START.options, 'key-load-delay': 20_000 };
-  const start = { ...START, ...planted(plants), options, folder: first.folder, port: first.port };
+  const start = { ...START, ...planted(plants), options, directory: first.directory, port: first.port };
   return servers.add(await ServerProcess.spawn(start));
 }
 
@@ -59,12 +59,12 @@ describeSkein('while the data is loaded', () => {
         'the replay',
         async () => !/loading_loaded_bytes:0\r/.test(String(await client.call('INFO', 'persistence'))),
       );
-      const before = contents(server.folder);
+      const before = contents(server.directory);
       if (how === 'SHUTDOWN') client.send(frame(['SHUTDOWN']));
       else server.signal(how);
       expect(await server.exit(5000)).toEqual(CLEAN);
       expect(server.log()).not.toContain('Ready to accept');
-      expect(contents(server.folder)).toEqual(before);
+      expect(contents(server.directory)).toEqual(before);
       const again = servers.add(await server.restart({ options: START.options }));
       expect(await (await again.connect()).call('DBSIZE')).toBe(400);
     },
@@ -78,11 +78,11 @@ describeSkein('while the data is loaded', () => {
     };
     const server = await loadingServer([slowScan]);
     const client = await earlyClient(server);
-    const before = contents(server.folder);
+    const before = contents(server.directory);
     expect(await client.call('GET', 'k:1')).toEqual(new ReplyError('LOADING Redis is loading the dataset in memory'));
     server.signal('SIGTERM');
     expect(await server.exit(5000)).toEqual(CLEAN);
-    expect(contents(server.folder)).toEqual(before);
+    expect(contents(server.directory)).toEqual(before);
   });
 
   test('clients are answered: LOADING for data, INFO tells how far it is', async () => {
@@ -129,8 +129,8 @@ describeSkein('while the data is loaded', () => {
     await saver.pipeline(Array.from({ length: keys }, (_, i) => ['SET', `k:${i}`, i]));
     await saver.must('SAVE');
     await first.kill();
-    const { folder, port } = first;
-    const slow = { ...start, options: { ...options, 'key-load-delay': delayMicros }, folder, port };
+    const { directory, port } = first;
+    const slow = { ...start, options: { ...options, 'key-load-delay': delayMicros }, directory, port };
     const server = servers.add(await ServerProcess.spawn(slow));
     const client = await earlyClient(server);
     await waitUntil('the load', async () =>

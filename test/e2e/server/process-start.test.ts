@@ -27,17 +27,17 @@ describeSkein('a start that is refused', () => {
   }
 
   test('folders and files that are in the way', async () => {
-    const folder = (await servers.start({ command })).folder;
-    writeFileSync(join(folder, 'a-file'), '');
-    mkdirSync(join(folder, 'a-folder'));
+    const directory = (await servers.start({ command })).directory;
+    writeFileSync(join(directory, 'a-file'), '');
+    mkdirSync(join(directory, 'a-folder'));
     const cases: [Record<string, string>, RegExp][] = [
-      [{ logfile: join(folder, 'none', 'log') }, /^Can't open the log file: .*no such file/],
-      [{ unixsocket: join(folder, 'none', 'socket') }, /^Failed opening Unix socket .*none\/socket: /],
-      [{ unixsocket: join(folder, 'a-folder') }, /^Failed opening Unix socket .*a-folder: .*in use/],
+      [{ logfile: join(directory, 'none', 'log') }, /^Can't open the log file: .*no such file/],
+      [{ unixsocket: join(directory, 'none', 'socket') }, /^Failed opening Unix socket .*none\/socket: /],
+      [{ unixsocket: join(directory, 'a-folder') }, /^Failed opening Unix socket .*a-folder: .*in use/],
       [{ appenddirname: 'a-file' }, /^The data cannot be loaded: .*not a directory/],
     ];
     for (const [options, line] of cases) {
-      const lines = await refusal({ folder, options: { ...AOF.options, ...options } });
+      const lines = await refusal({ directory, options: { ...AOF.options, ...options } });
       expect(lines).toEqual([expect.stringMatching(line)]);
     }
   });
@@ -56,7 +56,7 @@ describeSkein('a start that is refused', () => {
   test('another number of shards than the data has', async () => {
     const first = await servers.start(AOF);
     await first.kill();
-    const lines = await refusal({ folder: first.folder, skeinOptions: { workers: 2, shards: 3 } });
+    const lines = await refusal({ directory: first.directory, skeinOptions: { workers: 2, shards: 3 } });
     expect(lines).toEqual([
       expect.stringMatching(/^The data cannot be loaded: .* has 2 shards, the setting shards says 3/),
     ]);
@@ -67,20 +67,20 @@ describeSkein('a start that is refused', () => {
     const client = await first.connect();
     await client.pipeline(Array.from({ length: 50 }, (_, i) => ['SET', `k:${i}`, i]));
     await first.kill();
-    const path = lastIncrement(first.folder, 1);
+    const path = lastIncrement(first.directory, 1);
     writeFileSync(path, `#${readFileSync(path, 'latin1').slice(1).replace('SKEIN', 'STONE')}`, 'latin1');
-    const lines = await refusal({ folder: first.folder });
+    const lines = await refusal({ directory: first.directory });
     expect(lines).toEqual([expect.stringContaining(`The data cannot be loaded: ${path} is damaged at byte 0`)]);
   });
 
   test('a second server on the same port and folder does not touch the files of the first', async () => {
     const first = await servers.start(AOF);
     await (await first.connect()).must('SET', 'k', 'v');
-    const path = lastIncrement(first.folder, 0);
+    const path = lastIncrement(first.directory, 0);
     // what a write in progress looks like to others
     appendFileSync(path, '#SKEIN-B');
     const before = readFileSync(path);
-    const lines = await refusal({ folder: first.folder, port: first.port });
+    const lines = await refusal({ directory: first.directory, port: first.port });
     expect(lines.at(-1)).toContain('are in use by another server');
     expect((await refusal({ port: first.port })).at(-1)).toBe(
       `Failed listening on port ${first.port} (tcp), aborting. Choose another port with --port.`,
@@ -90,9 +90,9 @@ describeSkein('a start that is refused', () => {
 });
 
 test('a relative log file is in `dir`', async () => {
-  const { folder } = await servers.start({ command });
-  mkdirSync(join(folder, 'data'));
-  servers.add(await ServerProcess.spawn({ command, folder, options: { dir: 'data', logfile: 'log' } }));
-  const log = join(folder, 'data/log');
+  const { directory } = await servers.start({ command });
+  mkdirSync(join(directory, 'data'));
+  servers.add(await ServerProcess.spawn({ command, directory, options: { dir: 'data', logfile: 'log' } }));
+  const log = join(directory, 'data/log');
   await waitUntil('the log', () => existsSync(log) && readFileSync(log, 'latin1').includes('Ready to accept'));
 });

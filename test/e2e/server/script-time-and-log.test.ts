@@ -51,11 +51,11 @@ describeSkein('time and log of scripts', () => {
     await writer.must('FUNCTION', 'LOAD', "#!lua name=broken\nredis.register_function('f', function() end)");
     await writer.must('SAVE');
     await first.kill();
-    const path = join(first.folder, 'dump.rdb');
+    const path = join(first.directory, 'dump.rdb');
     const file = Buffer.from(readFileSync(path, 'latin1').replace('redis.register', 'redos.register'), 'latin1');
     // a checksum of zero is not checked
     writeFileSync(path, file.fill(0, file.length - 8));
-    const server = await servers.start({ command: serverUnderTest(), options, folder: first.folder });
+    const server = await servers.start({ command: serverUnderTest(), options, directory: first.directory });
     await waitUntil('the warning', () => server.log().includes("The function library 'broken' could not be loaded"));
     const client = await server.connect();
     expect(await client.call('FCALL', 'f', '0')).toMatchObject({ message: expect.stringMatching(/'broken'.*redos/) });

@@ -4,7 +4,7 @@ import { cpSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, realpathSync
 import { tmpdir } from 'node:os';
 import { join, relative } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { PROJECT_FOLDER, type ServerCommand } from '../../support/server-command.ts';
+import { PROJECT_DIRECTORY, type ServerCommand } from '../../support/server-command.ts';
 import { freePort, ServerGroup, type StartOptions } from '../../support/server-process.ts';
 import { waitUntil } from '../../support/wait-until.ts';
 import { describeSkein } from '../crash/data-files.ts';
@@ -34,11 +34,11 @@ describeSkein('the package', () => {
   beforeAll(() => {
     const project = join(home, 'project');
     const isWanted = (path: string) => {
-      const name = relative(PROJECT_FOLDER, path);
+      const name = relative(PROJECT_DIRECTORY, path);
       return !LEFT_OUT.includes(name) && !(name.startsWith('.') && !name.startsWith('..'));
     };
-    cpSync(PROJECT_FOLDER, project, { recursive: true, filter: isWanted });
-    symlinkSync(join(PROJECT_FOLDER, 'node_modules'), join(project, 'node_modules'));
+    cpSync(PROJECT_DIRECTORY, project, { recursive: true, filter: isWanted });
+    symlinkSync(join(PROJECT_DIRECTORY, 'node_modules'), join(project, 'node_modules'));
     run('npm', ['pack', '--silent', '--offline', '--pack-destination', home], project);
     mkdirSync(installed, { recursive: true });
     const { version, bin, dependencies } = JSON.parse(
@@ -46,7 +46,7 @@ describeSkein('the package', () => {
     ) as PackageJson;
     run('tar', ['-xzf', join(home, `skein-${version}.tgz`), '--strip-components=1', '-C', installed], home);
     for (const name of Object.keys(dependencies))
-      symlinkSync(join(PROJECT_FOLDER, 'node_modules', name), join(modules, name));
+      symlinkSync(join(PROJECT_DIRECTORY, 'node_modules', name), join(modules, name));
     const command: ServerCommand = { kind: 'skein', program: process.execPath, args: [join(installed, bin.skein)] };
     start = {
       command,
@@ -101,7 +101,7 @@ describeSkein('the package', () => {
     );
     run(process.execPath, [...start.command.args, 'cli', '-p', String(server.port), '-e', 'GET', 'kept'], home);
     await server.kill();
-    const snapshot = join(server.folder, 'dump.rdb');
+    const snapshot = join(server.directory, 'dump.rdb');
     run(process.execPath, [...start.command.args, 'check', snapshot], home);
     const again = servers.add(await server.restart());
     expect(await (await again.connect()).call('GET', 'kept')).toBe('yes');
@@ -120,7 +120,7 @@ describeSkein('the package', () => {
     const log = server.log();
     const [, file, line] = /------ STACK TRACE ------\n\s+at .*?(src\/\S+\.ts):(\d+):\d+\)?\n/.exec(log) ?? [];
     expect(file, log).toBe('src/server/worker/worker-control.ts');
-    const source = readFileSync(join(PROJECT_FOLDER, file), 'utf8').split('\n');
+    const source = readFileSync(join(PROJECT_DIRECTORY, file), 'utf8').split('\n');
     expect(source[Number(line) - 1]).toContain('new Error(`DEBUG');
     expect(log).toMatch(/at .*src\/commands\/server\/debug-commands\.ts:\d+/);
     expect(log).not.toMatch(/dist\/.*\.js:\d+/);

@@ -51,10 +51,10 @@ describeSkein('the memory of a snapshot', () => {
     await client.must('BGSAVE');
     let over = false;
     const storm = Array.from({ length: WRITERS }, (_, share) => writeStorm(server, share, () => over));
-    let most = 0;
+    let max = 0;
     let waited = 0;
     while ((await infoNumber(client, 'rdb_bgsave_in_progress')) === 1) {
-      most = Math.max(most, await infoNumber(client, 'current_cow_size'));
+      max = Math.max(max, await infoNumber(client, 'current_cow_size'));
       waited = Math.max(waited, await infoNumber(client, 'snapshot_waiting_writes'));
       expect(String(await client.call('GET', 'k:7')).length).toBe(600);
     }
@@ -63,13 +63,13 @@ describeSkein('the memory of a snapshot', () => {
     over = true;
     await Promise.all(storm);
     expect(waited).toBeGreaterThan(0);
-    expect(most).toBeGreaterThan(BOUND_BYTES / 2);
-    expect(most).toBeLessThan(BOUND_BYTES + OVERRUN_BYTES);
+    expect(max).toBeGreaterThan(BOUND_BYTES / 2);
+    expect(max).toBeLessThan(BOUND_BYTES + OVERRUN_BYTES);
     expect(await infoNumber(client, 'snapshot_throttled')).toBeGreaterThan(0);
     expect(throttledWrites).toBeGreaterThan(0);
     await waitUntil('no write waits', async () => (await infoNumber(client, 'snapshot_waiting_writes')) === 0);
     await server.kill();
-    const again = await servers.start({ ...start, folder: server.folder });
+    const again = await servers.start({ ...start, directory: server.directory });
     const reader = await again.connect();
     expect(await reader.call('DBSIZE')).toBe(KEYS);
     for (let key = 0; key < KEYS; key += 7) expect(await reader.call('GET', `k:${key}`)).toBe(value(key, 0));

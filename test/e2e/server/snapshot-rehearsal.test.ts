@@ -28,7 +28,7 @@ describeSkein('the rehearsal of a snapshot', () => {
     );
     expect(String(await client.must('INFO', 'persistence'))).toContain('rdb_last_bgsave_status:ok');
     await server.kill();
-    const again = await servers.start({ ...start, folder: server.folder });
+    const again = await servers.start({ ...start, directory: server.directory });
     const reader = await again.connect();
     expect(await reader.call('GET', 'small')).toBe('value');
     expect(await reader.call('STRLEN', 'large')).toBe(LARGE_BYTES + 3);

@@ -10,14 +10,14 @@ import { NotifySocket } from './service-messages.ts';
 
 const command = serverUnderTest();
 const stock = command.kind === 'stock';
-const folder = mkdtempSync(join(tmpdir(), 'skein-notify-'));
+const directory = mkdtempSync(join(tmpdir(), 'skein-notify-'));
 const servers = new ServerGroup();
 const sockets: NotifySocket[] = [];
 afterEach(async () => {
   await servers.removeAll();
   for (const socket of sockets.splice(0)) socket.close();
 });
-afterAll(() => rmSync(folder, { recursive: true }));
+afterAll(() => rmSync(directory, { recursive: true }));
 
 async function open(name: string): Promise<NotifySocket> {
   const socket = await NotifySocket.open(name);
@@ -32,12 +32,12 @@ function startUnit(env: Record<string, string>) {
 }
 
 test.each([
-  ['a path', 'perl', join(folder, '1')],
-  ['an abstract name', 'perl', `@${folder}/2`],
-  ['a path', 'python3', join(folder, '3')],
-  ['an abstract name', 'python3', `@${folder}/4`],
+  ['a path', 'perl', join(directory, '1')],
+  ['an abstract name', 'perl', `@${directory}/2`],
+  ['a path', 'python3', join(directory, '3')],
+  ['an abstract name', 'python3', `@${directory}/4`],
 ])('the main process reports its state to %s, opened with %s', async (_, opener, name) => {
-  const programs = mkdtempSync(join(folder, 'bin-'));
+  const programs = mkdtempSync(join(directory, 'bin-'));
   symlinkSync(`/usr/bin/${opener}`, join(programs, opener));
   const socket = await open(name);
   const server = await startUnit({ NOTIFY_SOCKET: name, PATH: programs });
@@ -58,7 +58,7 @@ test.each([
 });
 
 test.skipIf(stock)('the log says why systemd is not notified, and the server serves', async () => {
-  const closed = await startUnit({ NOTIFY_SOCKET: join(folder, 'missing') });
+  const closed = await startUnit({ NOTIFY_SOCKET: join(directory, 'missing') });
   expect(closed.log()).toContain('systemd cannot be notified: ');
   expect(await (await closed.connect()).call('PING')).toBe('PONG');
   const without = await startUnit({ NOTIFY_SOCKET: '' });

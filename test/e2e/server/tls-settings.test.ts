@@ -69,7 +69,7 @@ describe('certificates', () => {
   });
 
   test('CONFIG SET with the same names reads the files again', async () => {
-    const [cert, key] = ['renewed.crt', 'renewed.key'].map((name) => join(server.folder, name));
+    const [cert, key] = ['renewed.crt', 'renewed.key'].map((name) => join(server.directory, name));
     copyFileSync(FILES.rsa.cert, cert);
     copyFileSync(FILES.rsa.key, key);
     expect(await set('tls-cert-file', cert, 'tls-key-file', key)).toBe('OK');

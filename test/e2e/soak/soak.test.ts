@@ -47,12 +47,12 @@ afterEach(async () => {
 });
 
 /** Leaves nothing free on the disk for a while. */
-async function fillDisk(folder: string, ms: number): Promise<void> {
-  const path = join(folder, 'ballast');
+async function fillDisk(directory: string, ms: number): Promise<void> {
+  const path = join(directory, 'ballast');
   const file = openSync(path, 'w');
   const part = Buffer.alloc(1 << 20, 1);
   try {
-    while (statfsSync(folder).bavail > 0) writeSync(file, part);
+    while (statfsSync(directory).bavail > 0) writeSync(file, part);
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== 'ENOSPC') throw error;
   } finally {
@@ -95,7 +95,7 @@ describeSkein(`everything at once for ${SECONDS} s (seed ${SEED})`, async () => 
       if (disks) disk = new LoopDisk(DISK_MB);
       let server = await servers.start({
         command: SKEIN,
-        ...(disk === null ? {} : { folder: disk.folder }),
+        ...(disk === null ? {} : { directory: disk.directory }),
         options: {
           appendonly: 'yes',
           'enable-debug-command': 'yes',
@@ -112,7 +112,7 @@ describeSkein(`everything at once for ${SECONDS} s (seed ${SEED})`, async () => 
         await load.begin(server);
         await crowd.begin();
         await pauseFor((PHASE_SECONDS * 1000) / 2);
-        if (disk !== null && phase % 3 === 0) await fillDisk(disk.folder, Math.min(3000, PHASE_SECONDS * 100));
+        if (disk !== null && phase % 3 === 0) await fillDisk(disk.directory, Math.min(3000, PHASE_SECONDS * 100));
         await pauseFor((PHASE_SECONDS * 1000) / 2);
         const isLast = phase % PHASES_PER_PROCESS === PHASES_PER_PROCESS - 1;
         if (isLast) server.signal('SIGKILL');

@@ -6,7 +6,7 @@ import { decodeReply, type Reply } from '../../support/reply-reader.ts';
 import { type RigClient, type RigWorker, WorkerRig } from '../../unit/engine/dispatch/worker-rig.ts';
 import { dice } from '../checkers/concurrent-clients.ts';
 
-const MOST_TURNS = 100_000;
+const MAX_TURNS = 100_000;
 
 export class Caller {
   readonly worker: RigWorker;
@@ -25,7 +25,7 @@ export class Caller {
   nextReply(): Buffer {
     const { worker, client } = this;
     for (let turns = 0; client.replies.length === 0; turns++) {
-      if (turns === MOST_TURNS) throw new Error('no reply');
+      if (turns === MAX_TURNS) throw new Error('no reply');
       worker.server.cleanup.work();
       worker.dispatcher.poll();
     }

@@ -26,7 +26,7 @@ export const CALM = {
 export type Conditions = typeof CALM;
 
 export function drawConditions(time: VirtualTime): Conditions {
-  const sometimes = (most: number): number => (time.chance(0.5) ? 0 : time.between(0, most));
+  const sometimes = (max: number): number => (time.chance(0.5) ? 0 : time.between(0, max));
   return {
     nodes: time.pick([2, 3, 3, 3, 3, 4, 5, 5]),
     regions: time.pick([1, 1, 1, 1, 1, 2, 2, 4]),

@@ -2,13 +2,13 @@
 import { type Files, readWhole, writeSynced } from '../../../src/env/files.ts';
 import type { DiskState, RegionStore } from '../../../src/features/raft/region-ports.ts';
 import { FileStore } from '../../../src/features/raft/store/file-store.ts';
-import { regionFolder, storedRegions } from '../../../src/features/raft/store/node-identity.ts';
+import { regionDirectory, storedRegions } from '../../../src/features/raft/store/node-identity.ts';
 import { blockingDisk, type StoreDisk } from '../../../src/features/raft/store/store-disk.ts';
 import { ReorderingFiles } from '../../unit/features/raft/reordering-files.ts';
 import type { SimulatedProcess } from './simulated-process.ts';
 import { type Disk, diskError } from './simulation-parts.ts';
 
-const FOLDER = '/raft';
+const DIRECTORY = '/raft';
 const SEGMENT_BYTES = 700;
 const SEAL_MS = 300;
 const READING_CALLS = new Set(['size', 'readAt', 'exists', 'list', 'close', 'open']);
@@ -24,8 +24,8 @@ export class RealDisk implements Disk {
   constructor(medium = new ReorderingFiles()) {
     this.medium = medium;
     medium.sectorsLeft = Infinity;
-    medium.makeFolder(FOLDER);
-    medium.syncFolder('/');
+    medium.makeDirectory(DIRECTORY);
+    medium.syncDirectory('/');
     this.files = new Proxy(medium, {
       get:
         (_, name: keyof Files) =>
@@ -37,7 +37,7 @@ export class RealDisk implements Disk {
   }
 
   regions(): number[] {
-    return this.files.exists(regionFolder(FOLDER, 0)) ? storedRegions(this.files, FOLDER) : [];
+    return this.files.exists(regionDirectory(DIRECTORY, 0)) ? storedRegions(this.files, DIRECTORY) : [];
   }
 
   open(region: number, process: SimulatedProcess): RegionStore {
@@ -63,7 +63,12 @@ export class RealDisk implements Disk {
     const blocking = blockingDisk(this.files, this.files.link);
     const sync: StoreDisk['sync'] = (...args) =>
       process.work(process.group.conditions.syncMs, () => blocking.sync(...args));
-    const parts = { disk: { ...blocking, sync }, folder: FOLDER, salt: process.id, segmentBytes: () => SEGMENT_BYTES };
+    const parts = {
+      disk: { ...blocking, sync },
+      directory: DIRECTORY,
+      salt: process.id,
+      segmentBytes: () => SEGMENT_BYTES,
+    };
     const store = new FileStore(parts, region);
     const seal = (): void => {
       store.seal();

@@ -11,7 +11,7 @@ import { type NodeParts, SHARDS, TIMING } from './simulation-parts.ts';
 import type { VirtualTime } from './virtual-time.ts';
 
 /** The bound for liveness. */
-const PATIENCE_MS = 40 * TIMING.electionMs;
+const TIMEOUT_MS = 40 * TIMING.electionMs;
 const LOOK_MS = 10;
 
 export const addressOf = (id: NodeId): NodeAddress => ({ host: 'n', port: id, raftPort: id });
@@ -84,7 +84,7 @@ export class SimulatedGroup {
 
   until(what: string, isReached: () => boolean): void {
     for (let waitedMs = 0; !isReached(); waitedMs += LOOK_MS) {
-      if (waitedMs > PATIENCE_MS) throw new Error(`waited in vain for ${what}`);
+      if (waitedMs > TIMEOUT_MS) throw new Error(`waited in vain for ${what}`);
       this.time.pass(LOOK_MS);
     }
   }

@@ -118,15 +118,15 @@ describe.each([2, 3])('BITFIELD in RESP%i', (resp) => {
 
   it('a field set far below its range saturates as in Redis', () => {
     const server = started();
-    const least = '-9223372036854775808';
-    expect(server.run('BITFIELD', 'k', 'OVERFLOW', 'SAT', 'SET', 'i8', 0, least, 'GET', 'i8', 0)).toBe(
+    const smallest = '-9223372036854775808';
+    expect(server.run('BITFIELD', 'k', 'OVERFLOW', 'SAT', 'SET', 'i8', 0, smallest, 'GET', 'i8', 0)).toBe(
       '*2\r\n:0\r\n:127\r\n',
     );
     expect(server.run('BITFIELD', 'k', 'OVERFLOW', 'SAT', 'SET', 'i8', 0, -200, 'GET', 'i8', 0)).toBe(
       '*2\r\n:127\r\n:-128\r\n',
     );
-    expect(server.run('BITFIELD', 'k', 'OVERFLOW', 'SAT', 'SET', 'i64', 0, least, 'GET', 'i64', 0)).toBe(
-      `*2\r\n:${-(2n ** 63n) + 0n}\r\n:${least}\r\n`,
+    expect(server.run('BITFIELD', 'k', 'OVERFLOW', 'SAT', 'SET', 'i64', 0, smallest, 'GET', 'i64', 0)).toBe(
+      `*2\r\n:${-(2n ** 63n) + 0n}\r\n:${smallest}\r\n`,
     );
   });
 

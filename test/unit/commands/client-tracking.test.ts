@@ -28,8 +28,10 @@ test('names the first two prefixes that overlap', () => {
     fc.property(prefixes, fc.array(fc.constantFrom('a', 'ab', 'abc', 'b', 'ba', 'cab', 'cb', 'cc')), (known, added) => {
       server.run('CLIENT', 'TRACKING', 'OFF');
       const isKnown = known.length > 0 && track(server, known) === '+OK\r\n';
-      const problem = firstOverlap(isKnown ? known : [], added);
-      expect(track(server, added).slice(0, 5 + problem.length)).toBe(problem === '' ? '+OK\r\n' : `-ERR ${problem}`);
+      const errorText = firstOverlap(isKnown ? known : [], added);
+      expect(track(server, added).slice(0, 5 + errorText.length)).toBe(
+        errorText === '' ? '+OK\r\n' : `-ERR ${errorText}`,
+      );
     }),
     { numRuns: 200 },
   );

@@ -145,11 +145,11 @@ describe('keys of commands', () => {
 describe('commands that hand out what they take away', () => {
   it('are those whose keys all lose something that they answer', () => {
     const takes = ({ flags }: KeySpec): boolean => flags.includes('access') && flags.includes('delete');
-    const takers = COMMANDS.byId.filter(({ spec: { keys } }) => keys.length > 0 && keys.every(takes));
+    const sinks = COMMANDS.byId.filter(({ spec: { keys } }) => keys.length > 0 && keys.every(takes));
     // these answer only whether they did it
     const silent = ['move', 'migrate', 'delex', 'delifeq'];
     // what one consumer gets no other will
-    const expected = [...takers.filter(({ fullName }) => !silent.includes(fullName)), COMMANDS.byName('xreadgroup')!];
+    const expected = [...sinks.filter(({ fullName }) => !silent.includes(fullName)), COMMANDS.byName('xreadgroup')!];
     const names = (commands: readonly Command[]) => commands.map(({ fullName }) => fullName).sort();
     expect(names(COMMANDS.byId.filter(({ handsOut }) => handsOut))).toEqual(names(expected));
   });

@@ -5,7 +5,7 @@ import { InProcess } from './in-process.ts';
 const wrongForm = (name: string, container: string): string =>
   `ERR unknown subcommand or wrong number of arguments for '${name}'. Try ${container} HELP.`;
 const COUNT_RANGE = 'ERR value is out of range, value must between -9223372036854775807 and 9223372036854775807';
-const LEAST = '-9223372036854775808';
+const MIN = '-9223372036854775808';
 
 const CASES: readonly [command: string, error: string][] = [
   ['BLPOP k -1e400', 'ERR timeout is negative'],
@@ -24,10 +24,10 @@ const CASES: readonly [command: string, error: string][] = [
   ],
   ['RESTORE k 0 x IDLETIME 1 FREQ 1', 'ERR syntax error'],
   ['RESTORE k 0 x FREQ 1 IDLETIME 1', 'ERR syntax error'],
-  [`SRANDMEMBER k ${LEAST}`, COUNT_RANGE],
-  [`HRANDFIELD k ${LEAST} WITHVALUES`, COUNT_RANGE],
-  [`ZRANDMEMBER k ${LEAST}`, COUNT_RANGE],
-  [`ZRANDMEMBER k ${LEAST} WITHSCORES`, COUNT_RANGE],
+  [`SRANDMEMBER k ${MIN}`, COUNT_RANGE],
+  [`HRANDFIELD k ${MIN} WITHVALUES`, COUNT_RANGE],
+  [`ZRANDMEMBER k ${MIN}`, COUNT_RANGE],
+  [`ZRANDMEMBER k ${MIN} WITHSCORES`, COUNT_RANGE],
   ['ZRANDMEMBER k -4611686018427387905 FOO', 'ERR syntax error'],
   ['ZRANDMEMBER k -9223372036854775807 WITHSCORES', 'ERR value is out of range'],
 ];

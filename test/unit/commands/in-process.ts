@@ -76,7 +76,7 @@ export interface InProcessOptions {
   /** True: commands run as records of a journal do at the start. */
   replays?: boolean;
   settings?: Record<string, string>;
-  otherTakers?: WorkerParts['otherTakers'];
+  otherSinks?: WorkerParts['otherSinks'];
   /** Parts of the control that a test wants to see called. */
   control?: Partial<ServerControl>;
 }
@@ -252,8 +252,8 @@ export class InProcess {
     };
     const clients = new ClientRecords(createClientRecords(1, 16), 0);
     const users = threadUsers(createUsers(2 ** 20), COMMANDS, this.settings, access);
-    const problem = loadUsers(this.settings, users);
-    if (problem !== null) throw new Error(problem);
+    const errorText = loadUsers(this.settings, users);
+    if (errorText !== null) throw new Error(errorText);
     const interests = access.interestTables(shared, clients.watchWords);
     const pushes = new PushHub({
       memory: createPubsubMemory(1, shards, 2 ** 20),
@@ -367,7 +367,7 @@ export class InProcess {
       steadyMs: () => this.steadyMs(),
       scheduleBlocked() {},
       awaitJournal() {},
-      otherTakers: options.otherTakers,
+      otherSinks: options.otherSinks,
       fail: (error) => {
         throw error;
       },

@@ -11,7 +11,7 @@ const ELEMENTS = 70_000;
 /** CPU time for one element that is beyond suspicion. What is quadratic takes more, even if each of its steps takes a nanosecond only. */
 const UNSUSPICIOUS_MICROS = 4;
 /** Four times the elements may take at most this many times as long: 4 where it grows in proportion, 16 where it is quadratic. */
-const MOST_GROWTH = 9;
+const MAX_GROWTH = 9;
 const TRIES = 3;
 
 function needsCase(command: Command): boolean {
@@ -74,8 +74,8 @@ describe.each(LARGE_GROUPS)('$subject', (group) => {
       if (ms * 1000 < ELEMENTS * UNSUSPICIOUS_MICROS) return;
       small ??= new LargeServer(group, ELEMENTS / 4);
       growth = ms / small.measure(one);
-      if (growth < MOST_GROWTH) return;
+      if (growth < MAX_GROWTH) return;
     }
-    expect(growth, 'times the time for four times the elements').toBeLessThan(MOST_GROWTH);
+    expect(growth, 'times the time for four times the elements').toBeLessThan(MAX_GROWTH);
   });
 });

@@ -8,7 +8,7 @@ import { InProcess } from './in-process.ts';
 const LENGTH = 50_000;
 const DIGITS = '1'.repeat(LENGTH);
 /** Time that grows with the square of the length is more than ten times that. */
-const MOST_MS = 2000;
+const MAX_MS = 2000;
 
 const VALUES = [`${DIGITS}x`, `0.${DIGITS}x`, DIGITS, '\\"'.repeat(LENGTH / 2)];
 
@@ -28,7 +28,7 @@ test('of any command', () => {
     for (const value of VALUES) {
       const words = line.map((word) => (word === '<long>' ? value : word));
       const ms = millisOf(() => server.run(...words));
-      if (ms > MOST_MS) slow.push(`${line.join(' ')}: ${Math.round(ms)} ms`);
+      if (ms > MAX_MS) slow.push(`${line.join(' ')}: ${Math.round(ms)} ms`);
       if (slow.length === 5) break;
     }
     if (slow.length === 5) break;
@@ -49,10 +49,10 @@ test('of settings, of a configuration line and of a manifest', () => {
   ];
   for (const line of lines) {
     const setting = ['latency-tracking-info-percentiles', 'hz', 'save', 'maxmemory', 'oom-score-adj-values'];
-    for (const name of setting) expect(millisOf(() => server.run('CONFIG', 'SET', name, line))).toBeLessThan(MOST_MS);
+    for (const name of setting) expect(millisOf(() => server.run('CONFIG', 'SET', name, line))).toBeLessThan(MAX_MS);
     for (const read of [splitWords, parseMemory, parseLooseInteger, (text: string) => parseLooseInteger(text, 8)])
-      expect(millisOf(() => read(line))).toBeLessThan(MOST_MS);
+      expect(millisOf(() => read(line))).toBeLessThan(MAX_MS);
     const manifest = Buffer.from(`file "${line}" seq 1 type i\n`);
-    expect(millisOf(() => expect(() => parseManifest(manifest)).toThrow())).toBeLessThan(MOST_MS);
+    expect(millisOf(() => expect(() => parseManifest(manifest)).toThrow())).toBeLessThan(MAX_MS);
   }
 });

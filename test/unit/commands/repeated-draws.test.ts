@@ -5,9 +5,9 @@ import { InProcess } from './in-process.ts';
 /** Few enough to be tried, with elements so long that the reply would never end. */
 const FOR_EVER = -9_999_999;
 /** As a 64-bit integer; no double is the same. */
-const MOST = '-9223372036854775807';
+const MAX = '-9223372036854775807';
 const LONG = 'm'.repeat(1 << 20);
-const MOST_BYTES = 128 * 1024 * 1024;
+const MAX_BYTES = 128 * 1024 * 1024;
 
 const cases: [string, (string | number)[], (string | number)[]][] = [
   ['SRANDMEMBER', ['SADD', 'k', LONG], ['SRANDMEMBER', 'k', FOR_EVER]],
@@ -19,14 +19,14 @@ const cases: [string, (string | number)[], (string | number)[]][] = [
 test.each(cases.slice(0, 1))('%s without end is an error', (_, write, draw) => {
   const server = new InProcess();
   server.run(...write);
-  expect(server.run(...draw)).toBe(`-ERR the reply would be longer than ${MOST_BYTES} bytes\r\n`);
+  expect(server.run(...draw)).toBe(`-ERR the reply would be longer than ${MAX_BYTES} bytes\r\n`);
 });
 
 test.each(cases)('%s ends where the output limit closes the connection', (_, write, draw) => {
   const server = new InProcess();
   server.run(...write);
   const { reply } = server.parts();
-  reply.most = 10 * LONG.length;
+  reply.max = 10 * LONG.length;
   const { length } = server.run(...draw);
   expect(length).toBeGreaterThan(10 * LONG.length);
   expect(length).toBeLessThan(12 * LONG.length);
@@ -45,7 +45,7 @@ test.each(cases)('%s: a count that no reply can hold is refused before an elemen
   server.run(...write);
   const { reply } = server.parts();
   const { buf } = reply;
-  const refusal = `-ERR the reply would be longer than ${MOST_BYTES} bytes\r\n`;
-  for (const count of [MOST, -999_999_999]) expect(server.run(draw[0], 'k', count)).toBe(refusal);
+  const refusal = `-ERR the reply would be longer than ${MAX_BYTES} bytes\r\n`;
+  for (const count of [MAX, -999_999_999]) expect(server.run(draw[0], 'k', count)).toBe(refusal);
   expect(reply.buf).toBe(buf); // one element would have made it grow
 });

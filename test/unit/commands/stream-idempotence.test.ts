@@ -50,14 +50,14 @@ describe('IDMP', () => {
   it('does not keep producers that are silent', () => {
     const server = new InProcess();
     const [ks] = server.access.spaces;
-    let most = 0;
+    let max = 0;
     for (let i = 0; i < 5000; i++) {
       server.nowMs += 1000;
       add(server, `producer ${i}`, 1);
       server.run('XTRIM', 's', 'MAXLEN', 1);
-      if (i === 500) most = ks.arena.liveBytes();
+      if (i === 500) max = ks.arena.liveBytes();
     }
-    expect(ks.arena.liveBytes()).toBeLessThan(most * 1.1);
+    expect(ks.arena.liveBytes()).toBeLessThan(max * 1.1);
     expect(numbersOf(server).slice(2, 4)).toEqual([100, 100]);
   });
 

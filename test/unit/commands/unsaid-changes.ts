@@ -9,8 +9,8 @@ import { COUNTER } from '../../../src/engine/stats/server-counters.ts';
 import type { Args } from '../../../src/resp/args.ts';
 import { payloadOf } from '../../../src/storage/keyspace/rdb-payload.ts';
 
-const MOST_COMMANDS = 200;
-const MOST_BYTES = 20_000;
+const MAX_COMMANDS = 200;
+const MAX_BYTES = 20_000;
 /** They note when a consumer has asked last, which is not journalled, as in Redis. */
 const ASK_FOR_ENTRIES: ReadonlySet<string> = new Set(['xreadgroup', 'xclaim', 'xautoclaim']);
 
@@ -26,7 +26,7 @@ export class UnsaidChanges {
 
   beforeCommand(): void {
     const isChecked =
-      this.commands++ < MOST_COMMANDS && !this.ctx.spaces.some(({ arena }) => arena.liveBytes() > MOST_BYTES);
+      this.commands++ < MAX_COMMANDS && !this.ctx.spaces.some(({ arena }) => arena.liveBytes() > MAX_BYTES);
     this.expiredKeys = this.ctx.counters[COUNTER.expiredKeys];
     this.before = isChecked ? this.state() : null;
   }

@@ -11,7 +11,9 @@ const TABLES = /config\/settings-(cluster|memory|network|own|persistence|process
 const ONLY_NAMED = ['daemonize'];
 
 const code = ['src', 'workers']
-  .flatMap((folder) => readdirSync(new URL(folder, ROOT), { recursive: true }).map((name) => `${folder}/${name}`))
+  .flatMap((directory) =>
+    readdirSync(new URL(directory, ROOT), { recursive: true }).map((name) => `${directory}/${name}`),
+  )
   .filter((path) => path.endsWith('.ts') && !TABLES.test(path))
   .map((path) => readFileSync(new URL(path, ROOT), 'utf8'))
   .join('');

@@ -179,10 +179,10 @@ describe('loadSettings', () => {
     ['socket-mark-id 7', 'marks'],
     ['aof-timestamp-enabled yes', 'times'],
   ])('%s stops the start with one line that names file and line', (line, missing) => {
-    const problem = refusal(['/a'], { '/a': `port 1\n\n${line}\nhz 10` });
-    expect(problem).toMatch(/^\/a, line 3: '[a-z-]+' cannot be obeyed: this version has no [^\n]+$/);
-    expect(problem).toContain(missing);
-    expect(problem).not.toContain('secret');
+    const errorText = refusal(['/a'], { '/a': `port 1\n\n${line}\nhz 10` });
+    expect(errorText).toMatch(/^\/a, line 3: '[a-z-]+' cannot be obeyed: this version has no [^\n]+$/);
+    expect(errorText).toContain(missing);
+    expect(errorText).not.toContain('secret');
   });
 
   test('what such a setting asks for may be there already, or be taken back', () => {

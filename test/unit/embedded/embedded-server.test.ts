@@ -10,7 +10,7 @@ import type { ServerOptions, SkeinServer } from '../../../src/embedded/program-a
 
 const clients: Redis[] = [];
 const servers: SkeinServer[] = [];
-const folders: string[] = [];
+const directories: string[] = [];
 
 async function start(options?: ServerOptions): Promise<SkeinServer> {
   const server = await createServer(options);
@@ -25,16 +25,16 @@ function connect(url: string): Redis {
   return client;
 }
 
-function folder(): string {
+function directory(): string {
   const path = mkdtempSync(join(tmpdir(), 'skein-embedded-'));
-  folders.push(path);
+  directories.push(path);
   return path;
 }
 
 afterEach(async () => {
   for (const client of clients.splice(0)) client.disconnect();
   for (const server of servers.splice(0)) await server.close();
-  for (const path of folders.splice(0)) rmSync(path, { recursive: true, force: true });
+  for (const path of directories.splice(0)) rmSync(path, { recursive: true, force: true });
 });
 
 describe('createServer', () => {
@@ -82,7 +82,7 @@ describe('createServer', () => {
   });
 
   test('keeps data in `dir` if it should', async () => {
-    const dir = folder();
+    const dir = directory();
     const first = await start({ dir, appendonly: true });
     await connect(first.url).set('k', 'v');
     await first.close();
@@ -91,7 +91,7 @@ describe('createServer', () => {
   });
 
   test('keeps what was written after the journal was turned on, however soon it closes', async () => {
-    const dir = folder();
+    const dir = directory();
     const first = await start({ dir });
     const client = connect(first.url);
     await client.set('before', 'x');

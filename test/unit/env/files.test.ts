@@ -13,11 +13,11 @@ import {
   writeAllParts,
 } from '../../../src/env/files.ts';
 
-let folder: string;
+let directory: string;
 beforeEach(() => {
-  folder = mkdtempSync(join(tmpdir(), 'skein-files-'));
+  directory = mkdtempSync(join(tmpdir(), 'skein-files-'));
 });
-afterEach(() => rmSync(folder, { recursive: true, force: true }));
+afterEach(() => rmSync(directory, { recursive: true, force: true }));
 
 function errnoFrom(run: () => void): number {
   try {
@@ -29,7 +29,7 @@ function errnoFrom(run: () => void): number {
 }
 
 test('create, write at positions, read, truncate', () => {
-  const path = `${folder}/a`;
+  const path = `${directory}/a`;
   const fd = systemFiles.open(path, OPEN.create);
   expect(errnoFrom(() => systemFiles.open(path, OPEN.create))).toBe(-17);
   writeAllParts(systemFiles, fd, [Buffer.from('hello '), Buffer.from('world')], 0);
@@ -45,28 +45,28 @@ test('create, write at positions, read, truncate', () => {
 });
 
 test('a file is replaced atomically, even after an interrupted replacement', () => {
-  writeFileSync(`${folder}/temp-m`, 'rubbish');
-  replaceFile(systemFiles, folder, 'm', Buffer.from('one'));
-  replaceFile(systemFiles, folder, 'm', Buffer.from('two'));
-  expect(readFileSync(`${folder}/m`, 'utf8')).toBe('two');
-  expect(systemFiles.list(folder)).toEqual(['m']);
+  writeFileSync(`${directory}/temp-m`, 'rubbish');
+  replaceFile(systemFiles, directory, 'm', Buffer.from('one'));
+  replaceFile(systemFiles, directory, 'm', Buffer.from('two'));
+  expect(readFileSync(`${directory}/m`, 'utf8')).toBe('two');
+  expect(systemFiles.list(directory)).toEqual(['m']);
 });
 
 test('folders', () => {
-  expect(systemFiles.list(`${folder}/none`)).toEqual([]);
-  systemFiles.makeFolder(`${folder}/x/y`);
-  systemFiles.makeFolder(`${folder}/x/y`);
-  systemFiles.rename(`${folder}/x`, `${folder}/z`);
-  systemFiles.syncFolder(folder);
-  expect(systemFiles.exists(`${folder}/z/y`)).toBe(true);
-  systemFiles.removeFolder(`${folder}/z`);
-  systemFiles.removeFolder(`${folder}/z`);
-  systemFiles.remove(`${folder}/z`);
-  expect(systemFiles.exists(`${folder}/z`)).toBe(false);
+  expect(systemFiles.list(`${directory}/none`)).toEqual([]);
+  systemFiles.makeDirectory(`${directory}/x/y`);
+  systemFiles.makeDirectory(`${directory}/x/y`);
+  systemFiles.rename(`${directory}/x`, `${directory}/z`);
+  systemFiles.syncDirectory(directory);
+  expect(systemFiles.exists(`${directory}/z/y`)).toBe(true);
+  systemFiles.removeDirectory(`${directory}/z`);
+  systemFiles.removeDirectory(`${directory}/z`);
+  systemFiles.remove(`${directory}/z`);
+  expect(systemFiles.exists(`${directory}/z`)).toBe(false);
 });
 
 test('errors as numbers and as texts of the system', () => {
-  expect(errnoFrom(() => systemFiles.open(`${folder}/none`, OPEN.read))).toBe(-2);
+  expect(errnoFrom(() => systemFiles.open(`${directory}/none`, OPEN.read))).toBe(-2);
   expect(errnoText(-2)).toBe('no such file or directory');
   expect(errnoText(-28)).toMatch(/no space left/);
   expect(errnoOf(new Error('anything'))).toBe(-5);

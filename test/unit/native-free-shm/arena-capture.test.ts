@@ -147,16 +147,16 @@ describe('a capture', () => {
         scale,
         fc.nat(1000),
         fc.nat(1000),
-        (seed, [keys, hashOf, most], before, during) => {
+        (seed, [keys, hashOf, greatest], before, during) => {
           const random = seeded(seed);
           const store = new Store(keys, hashOf);
-          store.change(random, (before * most) / 1000);
+          store.change(random, (before * greatest) / 1000);
           const dropped = store.dropped(random);
           const expected = picture(store.memory, store.arena);
           const undo = new Undo();
           store.arena.captureSink = undo;
           store.arena.beginCapture();
-          store.change(random, (during * most) / 1000);
+          store.change(random, (during * greatest) / 1000);
           store.table.releaseStep(dropped, 1 + (random() % 2000), (entry) => store.arena.release(entry));
           store.check();
           store.arena.endCapture();

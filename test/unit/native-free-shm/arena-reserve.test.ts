@@ -66,7 +66,7 @@ function spendAll(
 }
 
 /** The most bytes that reserve grants. */
-function mostReservable(arena: Arena, largest: number): number {
+function maxReservable(arena: Arena, largest: number): number {
   let granted = 0;
   for (let step = 64 * MIB; step >= 1024; step /= 2) {
     if (arena.reserve(granted + step, Math.min(largest, granted + step))) granted += step;
@@ -92,11 +92,11 @@ describe('Arena.reserve', () => {
         (seed, mebibytes, sizes, released, largest) => {
           const random = seeded(seed);
           const memory = holedMemory(mebibytes * MIB, sizes, released, random);
-          const most = mostReservable(new Arena(memory), largest);
-          if (most === 0) return;
+          const greatest = maxReservable(new Arena(memory), largest);
+          if (greatest === 0) return;
           for (const spender of SPENDERS) {
             const arena = new Arena(copyOf(memory));
-            spendAll(arena, most, Math.min(largest, most), spender, random);
+            spendAll(arena, greatest, Math.min(largest, greatest), spender, random);
           }
         },
       ),
@@ -115,10 +115,10 @@ describe('Arena.reserve', () => {
       const blocks = Array.from({ length: 2 * slabs - 1 }, () => filler.allocate(slab));
       for (let i = 0; i < blocks.length; i += 2) filler.release(blocks[i]);
       for (const memory of [whole, scattered]) {
-        const most = mostReservable(new Arena(memory), memory === whole ? 64 * MIB : slab);
+        const greatest = maxReservable(new Arena(memory), memory === whole ? 64 * MIB : slab);
         for (const spender of SPENDERS) {
           turn = 0;
-          spendAll(new Arena(copyOf(memory)), most, memory === whole ? most : slab, spender, random);
+          spendAll(new Arena(copyOf(memory)), greatest, memory === whole ? greatest : slab, spender, random);
         }
       }
     }

@@ -30,15 +30,15 @@ test('a small cleanup runs immediately, a large one in slices of a millisecond',
   cleanup.add(pieces(1000, taken, 'b'));
   cleanup.add(pieces(2, taken, 'c'));
   let count = 0;
-  let most = 0;
+  let max = 0;
   for (let turn = turns.shift(); turn !== undefined; turn = turns.shift(), count++) {
     const before = taken.length;
     turn();
-    most = Math.max(most, taken.length - before);
+    max = Math.max(max, taken.length - before);
   }
   expect(taken.length).toBe(1005);
   expect(count).toBeGreaterThan(10);
-  expect(most).toBeLessThan(100);
+  expect(max).toBeLessThan(100);
 });
 
 test('an item with a busy latch waits for the next call and delays no other', () => {

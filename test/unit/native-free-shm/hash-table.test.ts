@@ -125,24 +125,24 @@ describe('hash table', () => {
 
   it('finds every entry while it grows over many pages and shrinks again, and uses little memory', () => {
     const pair = new Pair(goodHash);
-    const most = 60_000;
-    const hashes = new Int32Array(most);
-    const entries = new Int32Array(most);
+    const greatest = 60_000;
+    const hashes = new Int32Array(greatest);
+    const entries = new Int32Array(greatest);
     const key = Buffer.alloc(16);
     const keyAt = (i: number): void => void key.write(`key:${String(i).padStart(12, '0')}`, 'latin1');
-    for (let i = 0; i < most; i++) {
+    for (let i = 0; i < greatest; i++) {
       keyAt(i);
       hashes[i] = goodHash(key);
       entries[i] = newEntry(pair.arena, hashes[i], key, false);
       pair.table.insert(pair.root, hashes[i], entries[i]);
     }
     pair.table.check(pair.root);
-    expect(pair.table.bytes(pair.root) / most).toBeLessThan(9);
-    for (let i = 0; i < most; i++) {
+    expect(pair.table.bytes(pair.root) / greatest).toBeLessThan(9);
+    for (let i = 0; i < greatest; i++) {
       keyAt(i);
       if (pair.table.find(pair.root, hashes[i], key, 0, 16) !== entries[i]) throw new Error(`entry ${i} is lost`);
     }
-    for (let i = 0; i < most; i++) {
+    for (let i = 0; i < greatest; i++) {
       pair.table.remove(pair.root, hashes[i], entries[i]);
       pair.arena.release(entries[i]);
       if (i % 10_000 === 0) pair.table.check(pair.root);

@@ -37,7 +37,7 @@ export interface LatchReport {
   sleeps: number;
   turns: number;
   longestWaitMs: number;
-  mostFailures: number;
+  maxFailures: number;
 }
 
 export const DATA_WORDS = 16;
@@ -59,7 +59,7 @@ const report: LatchReport = {
   sleeps: 0,
   turns: 0,
   longestWaitMs: 0,
-  mostFailures: 0,
+  maxFailures: 0,
 };
 const chosen: Latch[] = [];
 const chosenIndexes: number[] = [];
@@ -108,7 +108,7 @@ function useAndRelease(): void {
   }
   releaseAll(chosen, chosen.length);
   report.rounds++;
-  report.mostFailures = Math.max(report.mostFailures, failures);
+  report.maxFailures = Math.max(report.maxFailures, failures);
   failures = 0;
 }
 

@@ -83,5 +83,5 @@ test('an operation that needs all latches succeeds while other threads keep them
   const busy: Thread = { pick: 'one', holdSpins: 100 };
   const reports = await run(4, [busy, busy, busy, { pick: 'all', failuresBeforePriority: 3, holdSpins: 1 }]);
   // failuresBeforePriority, one wait for priority per other thread that requests it (none here), then one per overtaking thread and latch
-  expect(reports[3].mostFailures).toBeLessThan(100);
+  expect(reports[3].maxFailures).toBeLessThan(100);
 });

@@ -14,8 +14,8 @@ function sample<T>(arbitrary: fc.Arbitrary<T>, count: number): T[] {
   return fc.sample(arbitrary, { numRuns: count });
 }
 
-const digits = (least: number, most: number) =>
-  fc.array(fc.constantFrom(...'0123456789'), { minLength: least, maxLength: most }).map((d) => d.join(''));
+const digits = (smallest: number, greatest: number) =>
+  fc.array(fc.constantFrom(...'0123456789'), { minLength: smallest, maxLength: greatest }).map((d) => d.join(''));
 const decimal = fc
   .tuple(
     fc.constantFrom('', '-', '+'),

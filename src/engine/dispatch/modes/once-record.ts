@@ -29,9 +29,9 @@ const ONLY_READS = 'NOPERM CLIENT ONCE stores a key, and this user may write non
 const FOREIGN_VALUE = 'ERR The key of the session has a value that CLIENT ONCE has not written';
 
 const HEAD = /^(\d+) (\S+) ([23]) (?=.)/;
-const MOST_HEAD_BYTES = 64;
+const MAX_HEAD_BYTES = 64;
 /** A reply is copied under the latches. */
-const MOST_REPLY_BYTES = 1 << 20;
+const MAX_REPLY_BYTES = 1 << 20;
 /** Room besides the record: growth of the table and of the heap of deadlines. */
 const SLACK_BYTES = 512 * 1024;
 
@@ -77,7 +77,7 @@ export class OnceRecord {
     ks.value(h);
     const stored = ks.vBuf.subarray(ks.vStart, ks.vEnd);
     this.oldBytes = stored.length;
-    const head = HEAD.exec(stored.toString('latin1', 0, MOST_HEAD_BYTES));
+    const head = HEAD.exec(stored.toString('latin1', 0, MAX_HEAD_BYTES));
     if (head === null) return FOREIGN_VALUE;
     if (number > Number(head[1])) return this.refuseWithoutRoom();
     if (number < Number(head[1])) return OLD_NUMBER;
@@ -97,10 +97,10 @@ export class OnceRecord {
   }
 
   /** After the request. Its reply begins at `start`. Returns by how many bytes the record has grown. */
-  store(reply: ReplyWriter, start: number, mayKeep: boolean, mostGrowth: number): number {
+  store(reply: ReplyWriter, start: number, mayKeep: boolean, maxGrowth: number): number {
     const { ctx, ks, db, key } = this;
     const bytes = reply.pos - start + ctx.large.pinnedBytes;
-    const fits = mayKeep && bytes <= Math.min(MOST_REPLY_BYTES, this.oldBytes + mostGrowth) && this.hasRoom(bytes);
+    const fits = mayKeep && bytes <= Math.min(MAX_REPLY_BYTES, this.oldBytes + maxGrowth) && this.hasRoom(bytes);
     if (fits && ctx.large.active) ctx.large.finish(reply);
     const isKept = fits && !reply.isCut;
     const head = Buffer.from(`${this.number} ${this.digest} ${reply.resp} `);

@@ -53,7 +53,7 @@ function change(state: BusState, command: BusCommand): string | undefined {
     case 'flushslots':
       return flushSlots(state, command.hasKeys);
     case 'take-slots':
-      return takeSlots(state, command.slots, command.node, command.epoch, command.mostEpoch);
+      return takeSlots(state, command.slots, command.node, command.epoch, command.maxEpoch);
     case 'adopt-slots':
       return adoptSlots(state, command.slots);
     case 'setslot-migrating':

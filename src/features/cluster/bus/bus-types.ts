@@ -93,8 +93,8 @@ export type BusCommand =
   | { name: 'failover'; mode: 'default' | 'force' | 'takeover' }
   | { name: 'reset'; isHard: boolean; hasKeys: boolean }
   | { name: 'count-failure-reports'; node: string }
-  /** The switch of an atomic migration: this node claims slots of `node`, or its own, with a new epoch in (`epoch`, `mostEpoch`]. */
-  | { name: 'take-slots'; slots: SlotRange[]; node: string; epoch: number; mostEpoch?: number }
+  /** The switch of an atomic migration: this node claims slots of `node`, or its own, with a new epoch in (`epoch`, `maxEpoch`]. */
+  | { name: 'take-slots'; slots: SlotRange[]; node: string; epoch: number; maxEpoch?: number }
   /** After loading: these slots have keys here. A master takes those without an owner and marks those of others as importing. */
   | { name: 'adopt-slots'; slots: SlotRange[] };
 

@@ -9,9 +9,9 @@ export const FORGET_SECONDS = 60;
 const MIN_HANDSHAKE_MS = 1000;
 const CLOCK_TOLERANCE_MS = 500;
 /** Packets add no nodes and bans beyond this. One heartbeat can name more nodes than the tables of the workers hold. */
-const MOST_NODES = 4096;
+const MAX_NODES = 4096;
 /** Anybody can send MEET, and each handshake costs a socket and a view. */
-const MOST_HANDSHAKES = 1024;
+const MAX_HANDSHAKES = 1024;
 
 function addPeer(state: BusState, node: KnownNode): void {
   state.peers.set(node.id, node);
@@ -52,7 +52,7 @@ export function startHandshake(state: BusState, address: Address, greeting: 'mee
 
 export function onStrangerMeet(state: BusState, address: Address): void {
   const handshakes = state.nodes().filter((node) => node.handshake !== null).length;
-  if (handshakes < MOST_HANDSHAKES && state.peers.size < MOST_NODES) startHandshake(state, address, 'ping');
+  if (handshakes < MAX_HANDSHAKES && state.peers.size < MAX_NODES) startHandshake(state, address, 'ping');
 }
 
 export function isHandshakeOverdue(state: BusState, { handshake }: KnownNode, heardUntil: number): boolean {
@@ -117,7 +117,7 @@ export function learnDetails(state: BusState, sender: KnownNode, { header, exten
   if (isComplete) update(state, sender, 'humanName', extensions.humanName);
   if (extensions.groupId !== '') update(state, sender, 'groupId', extensions.groupId);
   for (const { id, seconds } of extensions.forgotten)
-    if (id !== sender.id && state.forgotten.size < MOST_NODES) forget(state, id, Math.min(seconds, FORGET_SECONDS));
+    if (id !== sender.id && state.forgotten.size < MAX_NODES) forget(state, id, Math.min(seconds, FORGET_SECONDS));
 }
 
 function update<Key extends keyof KnownNode>(state: BusState, node: KnownNode, key: Key, value: KnownNode[Key]): void {
@@ -131,7 +131,7 @@ export function learnGossip(state: BusState, sender: KnownNode, entry: Gossip): 
   const node = state.peers.get(entry.id);
   const hasAddress = (entry.flags & FLAG.noAddress) === 0 && entry.address.ip !== '';
   if (node === undefined) {
-    if (!hasAddress || state.forgotten.has(entry.id) || state.peers.size >= MOST_NODES) return;
+    if (!hasAddress || state.forgotten.has(entry.id) || state.peers.size >= MAX_NODES) return;
     const added = new KnownNode(entry.id, entry.address);
     added.isMaster = (entry.flags & FLAG.replica) === 0;
     state.changed();

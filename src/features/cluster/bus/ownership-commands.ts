@@ -80,7 +80,7 @@ export function takeSlots(
   ranges: SlotRange[],
   id: string,
   sourceEpoch: number,
-  mostEpoch = Number.POSITIVE_INFINITY,
+  maxEpoch = Number.POSITIVE_INFINITY,
 ): string | undefined {
   const source = state.find(id);
   if (!state.myself.isMaster) return ONLY_MASTERS;
@@ -89,7 +89,7 @@ export function takeSlots(
   const foreign = subtract(slots, source.slots);
   if (foreign.length > 0) return `Slot ${foreign[0][0]} is not served by node ${id}`;
   const epoch = Math.max(state.currentEpoch, sourceEpoch) + 1;
-  if (epoch > mostEpoch) return 'The epoch of the source is too old';
+  if (epoch > maxEpoch) return 'The epoch of the source is too old';
   setOwnEpoch(state, epoch);
   assignSlots(state, slots, state.myself);
 }

@@ -7,7 +7,7 @@ import type { Args } from '../../../resp/args.ts';
 import { parseLong } from '../../../resp/numbers.ts';
 import { SLOTS } from '../../../storage/keyspace/slot.ts';
 import type { SlotRange } from '../../../storage/shard/topology.ts';
-import { BUS_PORT_DISTANCE, type BusOrder, MOST_EPOCH } from '../bus-orders.ts';
+import { BUS_PORT_DISTANCE, type BusOrder, MAX_EPOCH } from '../bus-orders.ts';
 
 /** Returns the order, or an error. */
 export type OrderParser = (args: Args, session: Session) => BusOrder | string;
@@ -108,7 +108,7 @@ export const resetOrder: OrderParser = (args) => {
 export const epochOrder: OrderParser = (args) => {
   const epoch = numberAt(args, 2);
   if (Number.isNaN(epoch)) return ERR.NOT_INTEGER;
-  if (epoch < 0 || epoch > MOST_EPOCH) return `ERR Invalid config epoch specified: ${wordAt(args, 2)}`;
+  if (epoch < 0 || epoch > MAX_EPOCH) return `ERR Invalid config epoch specified: ${wordAt(args, 2)}`;
   return { name: 'set-config-epoch', epoch };
 };
 

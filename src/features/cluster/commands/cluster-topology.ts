@@ -32,7 +32,7 @@ export function viewOf({ server, nodePort, laddr, isUnixSocket, isTls }: Session
     isTls,
     endpointType: enumWord(setting, server.settings.number(setting)),
   };
-  return new TopologyView(topology, viewer, server.features.cluster?.status.figures);
+  return new TopologyView(topology, viewer, server.features.cluster?.status.stats);
 }
 
 export function clusterSlots(session: Session, _args: Args, reply: ReplyWriter): void {
@@ -40,7 +40,7 @@ export function clusterSlots(session: Session, _args: Args, reply: ReplyWriter):
 }
 
 export function clusterShards(session: Session, _args: Args, reply: ReplyWriter): void {
-  viewOf(session).replyShards(session.server.replication.figures().head, reply);
+  viewOf(session).replyShards(session.server.replication.stats().head, reply);
 }
 
 export function clusterNodes(session: Session, _args: Args, reply: ReplyWriter): void {

@@ -6,7 +6,7 @@ import { slotsText } from '../../../storage/keyspace/slot-text.ts';
 import type { ClusterNode, Topology } from '../../../storage/shard/topology.ts';
 import { PACKET_TYPES } from '../bus/packet.ts';
 import { countSlots } from '../bus/slot-ranges.ts';
-import { type BusFigures, type Contact, NO_FIGURES } from '../bus-status.ts';
+import { type BusStats, type Contact, NO_STATS } from '../bus-status.ts';
 
 export interface Viewer {
   /** Index of the node to which the client has connected. */
@@ -26,13 +26,13 @@ export class TopologyView {
   private readonly epoch: number;
   private readonly viewer: Viewer;
   private readonly bus: Topology['bus'];
-  private readonly figures: BusFigures;
+  private readonly stats: BusStats;
   private readonly byMaster: Map<string | null, ClusterNode[]>;
 
-  constructor(topology: Topology, viewer: Viewer, figures = NO_FIGURES) {
+  constructor(topology: Topology, viewer: Viewer, stats = NO_STATS) {
     const { nodes, bus } = topology;
     this.bus = bus;
-    this.figures = figures;
+    this.stats = stats;
     this.nodes = bus === undefined ? nodes.map((node) => ({ ...node, ip: node.ip || viewer.ip })) : nodes;
     this.byMaster = Map.groupBy(this.nodes, (node) => node.master);
     this.myself = this.nodes[viewer.node];
@@ -52,7 +52,7 @@ export class TopologyView {
 
   private contactOf(node: ClusterNode): Contact {
     const isConnected = this.bus === undefined ? isOnline(node) : node === this.myself;
-    return this.figures.contacts[node.id] ?? { pingSent: 0, pongReceived: 0, offset: 0, isConnected };
+    return this.stats.contacts[node.id] ?? { pingSent: 0, pongReceived: 0, offset: 0, isConnected };
   }
 
   private healthOf(node: ClusterNode): string {
@@ -145,8 +145,8 @@ export class TopologyView {
   }
 
   replyLinks(reply: ReplyWriter): void {
-    reply.array(this.figures.links.length);
-    for (const { direction, node, createdMs, unsentBytes } of this.figures.links) {
+    reply.array(this.stats.links.length);
+    for (const { direction, node, createdMs, unsentBytes } of this.stats.links) {
       const buffer = { 'send-buffer-allocated': unsentBytes, 'send-buffer-used': unsentBytes };
       const events = unsentBytes > 0 ? 'rw' : 'r';
       replyFields(Object.entries({ direction, node, 'create-time': createdMs, events, ...buffer }), reply);
@@ -167,9 +167,9 @@ export class TopologyView {
       cluster_size: this.nodes.filter(hasSlots).length,
       cluster_current_epoch: this.epoch,
       cluster_my_epoch: this.myself.epoch,
-      ...packetCounts('sent', this.figures.sent),
-      ...packetCounts('received', this.figures.received),
-      total_cluster_links_buffer_limit_exceeded: this.figures.overflows,
+      ...packetCounts('sent', this.stats.sent),
+      ...packetCounts('received', this.stats.received),
+      total_cluster_links_buffer_limit_exceeded: this.stats.overflows,
     });
     return fields.map(([name, value]) => `${name}:${value}\r\n`).join('');
   }

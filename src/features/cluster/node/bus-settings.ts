@@ -8,7 +8,7 @@ import type { BusSettings } from '../bus/bus-types.ts';
 import type { Address } from '../bus/packet.ts';
 import { BUS_PORT_DISTANCE } from '../bus-orders.ts';
 
-const MOST_PORT = 65535;
+const MAX_PORT = 65535;
 /** cluster-announce-ip takes any text. This much of it fits into a packet and a line of nodes.conf. */
 const ANNOUNCED_IP = /^[\w.:%-]{0,45}/;
 
@@ -66,7 +66,7 @@ export function replicationAddress(settings: SettingsStore, { ip, port, tlsPort 
 }
 
 export function isPort(number: number): boolean {
-  return number > 0 && number <= MOST_PORT;
+  return number > 0 && number <= MAX_PORT;
 }
 
 /** The address of CLUSTER MEET, written as sockets report it. Null: it is invalid. */

@@ -7,12 +7,12 @@ import { listenOptions } from '../../raft/node/own-address.ts';
 import type { BusEvent, LinkId } from '../bus/bus-types.ts';
 import { PACKET_TYPES, type Packet } from '../bus/packet.ts';
 import { decodePacket, encodePacket } from '../bus/packet-codec.ts';
-import type { BusFigures, LinkReport } from '../bus-status.ts';
+import type { BusStats, LinkReport } from '../bus-status.ts';
 import { isPort, openBusWarning } from './bus-settings.ts';
 import { PacketSocket, STRANGER_BYTES } from './packet-socket.ts';
 
 /** Strangers must not use up the file descriptors. The oldest goes first, so they cannot keep a node out by waiting. */
-const MOST_STRANGERS = 128;
+const MAX_STRANGERS = 128;
 /** The core watches only the links that it has dialled. */
 const KEEP_ALIVE_SECONDS = 30;
 /** For `droppedType`, as in Valkey. */
@@ -76,7 +76,7 @@ export class BusSockets {
     socket.on('error', () => {});
     if (!this.owner.isRunning) return void socket.destroy();
     const [oldest] = strangers;
-    if (strangers.size >= MOST_STRANGERS) this.drop(oldest, 'too many connections of unknown nodes');
+    if (strangers.size >= MAX_STRANGERS) this.drop(oldest, 'too many connections of unknown nodes');
     const link = --this.lastAccepted;
     strangers.add(link);
     this.add(link, this.transport.accept(socket));
@@ -167,7 +167,7 @@ export class BusSockets {
     }
   }
 
-  figures(): Omit<BusFigures, 'contacts'> {
+  stats(): Omit<BusStats, 'contacts'> {
     const links: LinkReport[] = [];
     for (const [link, { isUp, createdMs, socket }] of this.links) {
       const node = this.owner.peerOf(link);

@@ -9,7 +9,7 @@ import { Worker } from 'node:worker_threads';
 import { threadUrl } from '../../../env/thread-url.ts';
 import type { Acceptor } from '../../../server/main/acceptor.ts';
 import { placeOf } from '../../../server/persistence/data-directory.ts';
-import { claimFolder } from '../../../server/persistence/folder-claim.ts';
+import { claimDirectory } from '../../../server/persistence/directory-claim.ts';
 import { underAllLatchesSoon } from '../../../server/threads/all-latches.ts';
 import { NodeListCodec } from '../../../storage/keyspace/slot-text.ts';
 import { databaseWithKeys, slotsWithKeys } from '../../../storage/shard/held-slots.ts';
@@ -70,14 +70,14 @@ export class ClusterMember {
 
   private claimAndRead(path: string): ClusterConfig | null {
     const { settings, startup, host } = this.acceptor;
-    let problem = 'it is already used by a different node. Choose another cluster-config-file.';
+    let errorText = 'it is already used by a different node. Choose another cluster-config-file.';
     try {
-      if (claimFolder({ ...placeOf(settings), parent: dirname(path), folder: path }, host) === null)
+      if (claimDirectory({ ...placeOf(settings), parent: dirname(path), directory: path }, host) === null)
         return readNodesFile(path, settings.flag('tls-cluster'));
     } catch (error) {
-      problem = (error as Error).message;
+      errorText = (error as Error).message;
     }
-    return startup.fatal(`The cluster config file ${path} cannot be used: ${problem}`);
+    return startup.fatal(`The cluster config file ${path} cannot be used: ${errorText}`);
   }
 
   /** Before the data is loaded. A replica must know its role by then, to continue in its master's stream. */

@@ -12,7 +12,7 @@ import type { Publication } from '../bus/packet.ts';
 import { subtract, union } from '../bus/slot-ranges.ts';
 import { BusMessages } from '../bus-messages.ts';
 import type { LinkOrder } from '../bus-orders.ts';
-import { type BusFigures, BusStatus } from '../bus-status.ts';
+import { type BusStats, BusStatus } from '../bus-status.ts';
 import { SlotTable } from '../redirects/slot-table.ts';
 import { busPort, busSettings, checkedAddress } from './bus-settings.ts';
 import { BusSockets, type SocketOwner } from './bus-sockets.ts';
@@ -119,7 +119,7 @@ export class ClusterThread implements SocketOwner {
     this.sockets.closeOverfull();
     this.handle({ type: 'tick', facts: this.watch.facts(systemClock.steadyMs()) });
     // after the packets of this tick have left
-    process.nextTick(() => this.publishFigures());
+    process.nextTick(() => this.publishStats());
   }
 
   private publish(publication: Publication): void {
@@ -146,7 +146,7 @@ export class ClusterThread implements SocketOwner {
     this.sockets.kill(order.node, order.direction);
     this.status.countLinkKill(-1);
     for (const publication of this.heldPublications.splice(0)) this.publish(publication);
-    this.publishFigures();
+    this.publishStats();
     return this.knows(order.node) ? { status: 'OK' } : { error: `ERR Unknown node ${order.node}` };
   }
 
@@ -169,7 +169,7 @@ export class ClusterThread implements SocketOwner {
       case 'log':
         return this.log(output.level, output.text);
       case 'view':
-        this.publishFigures();
+        this.publishStats();
         return this.post({ type: 'view', view: packNodes(output.view), held: this.holdChangedSlots(output.view) });
       case 'follow':
       case 'promote':
@@ -198,11 +198,11 @@ export class ClusterThread implements SocketOwner {
     );
   }
 
-  private publishFigures(): void {
-    const contacts: BusFigures['contacts'] = {};
+  private publishStats(): void {
+    const contacts: BusStats['contacts'] = {};
     for (const { id, pingSent, pongReceived, isConnected, offset } of viewOf(this.state).nodes)
       contacts[id] = { pingSent, pongReceived, isConnected, offset };
-    this.status.publish({ contacts, ...this.sockets.figures() });
+    this.status.publish({ contacts, ...this.sockets.stats() });
   }
 
   peerOf(link: LinkId): string | null {

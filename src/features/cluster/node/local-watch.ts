@@ -90,7 +90,7 @@ export class LocalWatch {
   private replicaFacts(): Pick<LocalFacts, 'offset' | 'masterSilenceMs'> {
     const { link } = this.stream;
     const { state } = link;
-    const { inputMs, downMs } = link.figures();
+    const { inputMs, downMs } = link.stats();
     const heardMs = state === LINK.connected ? inputMs : downMs;
     return {
       offset: this.stream.headNow(),

@@ -32,8 +32,8 @@ async function replace(path: string, text: string): Promise<void> {
   await writeFile(temporary, text, { encoding: 'latin1', flush: true });
   inheritPermissions(temporary, path);
   await rename(temporary, path);
-  // see `systemFiles.syncFolder`
+  // see `systemFiles.syncDirectory`
   if (process.platform === 'win32') return;
-  const folder = await open(dirname(path), 'r');
-  await folder.sync().finally(() => folder.close());
+  const directory = await open(dirname(path), 'r');
+  await directory.sync().finally(() => directory.close());
 }

@@ -9,7 +9,7 @@ export const STRANGER_BYTES = 1 << 20;
 const MIN_AVERAGE_CHUNK_BYTES = 4096;
 const FREE_CHUNKS = 64;
 
-interface PacketTaker {
+interface PacketSink {
   onPacket(bytes: Buffer): void;
   onEnd(reason: string): void;
   knows(node: string): boolean;
@@ -19,18 +19,18 @@ export class PacketSocket {
   readonly socket: Socket;
   readonly createdMs = Date.now();
   isUp = false;
-  private readonly taker: PacketTaker;
+  private readonly sink: PacketSink;
   private chunks: Buffer[] = [];
   private chunkBytes = 0;
   private neededBytes: number = PREFIX_BYTES;
 
-  constructor(socket: Socket, taker: PacketTaker) {
+  constructor(socket: Socket, sink: PacketSink) {
     this.socket = socket;
-    this.taker = taker;
+    this.sink = sink;
     socket.setNoDelay(true);
     socket.on('data', (chunk: Buffer) => this.receive(chunk));
-    socket.on('error', (error) => taker.onEnd(error.message));
-    for (const event of ['end', 'close']) socket.on(event, () => taker.onEnd('the connection was closed'));
+    socket.on('error', (error) => sink.onEnd(error.message));
+    for (const event of ['end', 'close']) socket.on(event, () => sink.onEnd('the connection was closed'));
     socket.resume();
   }
 
@@ -60,7 +60,7 @@ export class PacketSocket {
       this.neededBytes = this.bytesToAwait(rest);
       if (this.neededBytes < 0) return void this.socket.destroy(new Error('bad length or signature of a packet'));
       if (this.neededBytes > rest.length) break;
-      this.taker.onPacket(rest.subarray(0, this.neededBytes));
+      this.sink.onPacket(rest.subarray(0, this.neededBytes));
       rest = rest.subarray(this.neededBytes);
     }
     this.chunkBytes = rest.length;
@@ -73,6 +73,6 @@ export class PacketSocket {
     const length = packetLength(bytes);
     if (length <= STRANGER_BYTES) return length;
     if (bytes.length < SENDER_END) return SENDER_END;
-    return this.taker.knows(senderOf(bytes)) ? length : -1;
+    return this.sink.knows(senderOf(bytes)) ? length : -1;
   }
 }

@@ -5,7 +5,7 @@ import { NEED_MORE, RequestReader } from '../../../resp/request-reader.ts';
 import { MigrationError } from './migration-job.ts';
 
 /** A source sends no value over 1 GiB. The rest is for its key and the command. */
-const MOST_RECORD_BYTES = 2 ** 30 + 2 ** 25;
+const MAX_RECORD_BYTES = 2 ** 30 + 2 ** 25;
 
 export function recordReader(): RequestReader {
   const reader = new RequestReader();
@@ -31,7 +31,7 @@ export class ImportFrames {
     let end = 0;
     while (end < pos) {
       const next = reader.read(buf, end, pos, this.args);
-      if (next === NEED_MORE && reader.needBytes > MOST_RECORD_BYTES)
+      if (next === NEED_MORE && reader.needBytes > MAX_RECORD_BYTES)
         throw new MigrationError('A record is larger than 1 GiB');
       if (next === NEED_MORE) break;
       if (next < 0) throw new MigrationError(reader.error);

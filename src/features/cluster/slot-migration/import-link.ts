@@ -11,7 +11,7 @@ const DATA_BYTES = 256 * 1024;
 const DATA_AT_ONCE = 3;
 export const WINDOW_BYTES = DATA_AT_ONCE * DATA_BYTES;
 /** While commands are held, the target must answer within the node timeout, or this time if it is longer. */
-const LEAST_PATIENCE_MS = 5000;
+const MIN_TIMEOUT_MS = 5000;
 
 export class ImportLink {
   private readonly acceptor: Acceptor;
@@ -31,8 +31,8 @@ export class ImportLink {
 
   /** For the switch, in which clients wait for each step. */
   limitWaiting(): void {
-    const patienceMs = Math.max(this.acceptor.settings.number('cluster-node-timeout'), LEAST_PATIENCE_MS);
-    this.link.timeoutMs = Math.min(this.link.timeoutMs, patienceMs);
+    const timeoutMs = Math.max(this.acceptor.settings.number('cluster-node-timeout'), MIN_TIMEOUT_MS);
+    this.link.timeoutMs = Math.min(this.link.timeoutMs, timeoutMs);
   }
 
   /** BEGIN and OUTCOME name the whole plan. Returns the reply. */

@@ -18,32 +18,32 @@ import { MigrationError } from './migration-job.ts';
 import type { ImportWork, MigrationPlan } from './migration-messages.ts';
 
 const SLOTS_PER_STEP = 256;
-const MOST_NOTE_BYTES = 256 * 1024;
+const MAX_NOTE_BYTES = 256 * 1024;
 
-/** The target may claim the slots of `plan` with an epoch up to `mostEpoch`. */
+/** The target may claim the slots of `plan` with an epoch up to `maxEpoch`. */
 export interface SwitchNote {
   plan: MigrationPlan;
-  mostEpoch: number;
+  maxEpoch: number;
 }
 
 /** name source target most-epoch first last … */
 const NOTE = /^([0-9a-f]{40} ){3}\d{1,15}( \d{1,5} \d{1,5})+$/;
 
-export function formatNote({ plan, mostEpoch }: SwitchNote): string {
-  return [plan.name, plan.source, plan.target, mostEpoch, ...plan.slots.flat()].join(' ');
+export function formatNote({ plan, maxEpoch }: SwitchNote): string {
+  return [plan.name, plan.source, plan.target, maxEpoch, ...plan.slots.flat()].join(' ');
 }
 
 /** A client may have written the key, so nothing is trusted. */
 function noteOf(ks: Keyspace, marker: number): SwitchNote | null {
   if (ks.typeOf(marker) !== TYPE_STRING) return null;
   ks.value(marker);
-  const text = ks.vBuf.toString('latin1', ks.vStart, Math.min(ks.vEnd, ks.vStart + MOST_NOTE_BYTES));
+  const text = ks.vBuf.toString('latin1', ks.vStart, Math.min(ks.vEnd, ks.vStart + MAX_NOTE_BYTES));
   if (!NOTE.test(text)) return null;
   const [name, source, target, ...words] = text.split(' ');
-  const [mostEpoch, ...ends] = words.map(Number);
+  const [maxEpoch, ...ends] = words.map(Number);
   const slots = Array.from({ length: ends.length / 2 }, (_, i): SlotRange => [ends[2 * i], ends[2 * i + 1]]);
   return slots.every(([first, last]) => first <= last && last < SLOTS)
-    ? { plan: { name, source, target, slots }, mostEpoch }
+    ? { plan: { name, source, target, slots }, maxEpoch }
     : null;
 }
 
@@ -55,8 +55,8 @@ export async function askWorker({ supervisor }: Acceptor, work: ImportWork): Pro
   const answer = supervisor.next(0, 'import-worked', (message) => message.request === request);
   const transfer = work.type === 'apply' ? [work.frames.buffer as ArrayBuffer] : [];
   supervisor.send(0, { kind: 'import-work', request, work }, transfer);
-  const { problem } = await answer;
-  if (problem !== null) throw new MigrationError(problem);
+  const { errorText } = await answer;
+  if (errorText !== null) throw new MigrationError(errorText);
 }
 
 export async function readMarks({ access }: Acceptor): Promise<{ slots: SlotRange[]; notes: SwitchNote[] }> {

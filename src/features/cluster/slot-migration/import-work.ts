@@ -21,12 +21,12 @@ const NO_MEMORY = 'Ran out of memory (OOM) during slot import';
 /** Returns the problem, or null. */
 export function doImportWork(worker: WorkerThread, work: ImportWork): Promise<string | null> {
   const { slots } = work;
-  if (work.type === 'apply') return problemOf(apply(worker, slots, Buffer.from(work.frames.buffer)));
+  if (work.type === 'apply') return errorOf(apply(worker, slots, Buffer.from(work.frames.buffer)));
   if (work.type === 'mark') return writeMarkers(worker, slotsIn(slots), WAIT_BITS, work.note);
-  return problemOf(work.type === 'sync' ? sync(worker) : deleteMarkers(worker, slotsIn(slots)));
+  return errorOf(work.type === 'sync' ? sync(worker) : deleteMarkers(worker, slotsIn(slots)));
 }
 
-async function problemOf(work: Promise<void>): Promise<string | null> {
+async function errorOf(work: Promise<void>): Promise<string | null> {
   try {
     await work;
     return null;
@@ -46,7 +46,7 @@ export function writeMarkers(
   function* records(): Generator<Args> {
     for (const slot of slots) yield Args.of('SET', markerKey(slot).toString(), note);
   }
-  return problemOf(new RecordRunner(worker, waitBits).run(records()));
+  return errorOf(new RecordRunner(worker, waitBits).run(records()));
 }
 
 async function apply(worker: WorkerThread, slots: SlotRange[], frames: Buffer): Promise<void> {

@@ -8,7 +8,7 @@ import type { Args } from '../../../resp/args.ts';
 import { parseLong } from '../../../resp/numbers.ts';
 import { SLOTS } from '../../../storage/keyspace/slot.ts';
 import type { SlotRange } from '../../../storage/shard/topology.ts';
-import { MOST_EPOCH } from '../bus-orders.ts';
+import { MAX_EPOCH } from '../bus-orders.ts';
 import { inCluster } from '../commands/cluster-topology.ts';
 import type { MigrationOrder, MigrationPlan, MigrationRequest } from './migration-messages.ts';
 
@@ -86,8 +86,8 @@ const parseImport: Parser = (args, { id, record }) => {
     return { type, name, bytes: new Uint8Array(args.buf.subarray(args.starts[4], args.ends[4])) };
   if ((type === 'sync' || type === 'end') && args.count === 4) return { type, name };
   if (type !== 'take' || args.count !== 6) return ERR.SYNTAX;
-  const [epoch, mostEpoch] = [numberAt(args, 4), numberAt(args, 5)];
-  return epoch >= 0 && mostEpoch <= MOST_EPOCH ? { type, name, epoch, mostEpoch } : ERR.NOT_INTEGER;
+  const [epoch, maxEpoch] = [numberAt(args, 4), numberAt(args, 5)];
+  return epoch >= 0 && maxEpoch <= MAX_EPOCH ? { type, name, epoch, maxEpoch } : ERR.NOT_INTEGER;
 };
 
 function askAcceptor(parse: Parser): SessionHandler {

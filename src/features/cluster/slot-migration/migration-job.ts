@@ -42,7 +42,7 @@ export abstract class MigrationJob {
   state: JobState;
   protected readonly acceptor: Acceptor;
   /** Why the job must stop; null: it goes on. */
-  protected problem: string | null = null;
+  protected errorText: string | null = null;
   protected isCancelled = false;
   private readonly operation: 'EXPORT' | 'IMPORT';
   /** Unix seconds. */
@@ -74,23 +74,23 @@ export abstract class MigrationJob {
       log.line('notice', `Slot migration ${name} has succeeded`);
     } catch (error) {
       if (!(error instanceof MigrationError)) throw error;
-      this.problem ??= error.message;
+      this.errorText ??= error.message;
       this.enter(this.isCancelled ? 'cancelled' : 'failed');
-      log.line('warning', `Slot migration ${name} has stopped: ${this.problem}`);
+      log.line('warning', `Slot migration ${name} has stopped: ${this.errorText}`);
     }
   }
 
   /** Once the target may claim the slots, only the bus decides. */
   get canStop(): boolean {
-    return this.problem === null && this.state !== 'failover-granted' && this.state !== 'cleaning-up';
+    return this.errorText === null && this.state !== 'failover-granted' && this.state !== 'cleaning-up';
   }
 
-  stop(problem: string): void {
-    if (this.canStop) this.problem = problem;
+  stop(errorText: string): void {
+    if (this.canStop) this.errorText = errorText;
   }
 
   protected throwIfStopped(): void {
-    if (this.problem !== null) throw new MigrationError(this.problem);
+    if (this.errorText !== null) throw new MigrationError(this.errorText);
   }
 
   /** A switch gives this node a new epoch, or may. That would beat a replica that is being elected, and undo its writes. */
@@ -147,7 +147,7 @@ export abstract class MigrationJob {
       last_update_time: times.updated,
       last_ack_time: times.heard,
       state: this.state,
-      message: this.isCancelled ? '' : (this.problem ?? ''),
+      message: this.isCancelled ? '' : (this.errorText ?? ''),
       cow_size: snapshotBytes,
       remaining_repl_size: unsentBytes,
     };

@@ -24,7 +24,7 @@ export interface ImportClient {
 export type ImportStep = { name: string } & (
   | { type: 'data'; bytes: Uint8Array }
   | { type: 'sync' | 'end' }
-  | { type: 'take'; epoch: number; mostEpoch: number }
+  | { type: 'take'; epoch: number; maxEpoch: number }
 );
 
 /** What commands ask the acceptor. */

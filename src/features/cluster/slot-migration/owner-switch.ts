@@ -20,20 +20,20 @@ export class OwnerSwitch {
   private readonly acceptor: Acceptor;
   private readonly plan: MigrationPlan;
   private readonly slots: SlotRange[];
-  private readonly mostEpoch: number;
+  private readonly maxEpoch: number;
   private link: ImportLink | null;
   /** Of the first step that has failed. */
-  private problem: string | null = null;
+  private errorText: string | null = null;
   /** The target has said that it will not claim the slots. */
   private isRefused = false;
   private isDecided = false;
 
   /** `link`: TAKE is sent on it. Null: an earlier process may have sent it. */
-  constructor(acceptor: Acceptor, { plan, mostEpoch }: SwitchNote, link: ImportLink | null) {
+  constructor(acceptor: Acceptor, { plan, maxEpoch }: SwitchNote, link: ImportLink | null) {
     this.acceptor = acceptor;
     this.plan = plan;
     this.slots = normalize(plan.slots);
-    this.mostEpoch = mostEpoch;
+    this.maxEpoch = maxEpoch;
     this.link = link;
   }
 
@@ -63,8 +63,8 @@ export class OwnerSwitch {
   }
 
   private async askTarget(): Promise<void> {
-    if (this.link === null) this.problem = 'A restart or a failover of the source has interrupted the switch';
-    else await this.attempt((link) => link.step('TAKE', [this.view.currentEpoch, this.mostEpoch]));
+    if (this.link === null) this.errorText = 'A restart or a failover of the source has interrupted the switch';
+    else await this.attempt((link) => link.step('TAKE', [this.view.currentEpoch, this.maxEpoch]));
     for (await pause(ASK_MS); !this.isDecided; await pause(ASK_MS))
       if ((await this.attempt((link) => link.describe('OUTCOME'))) === '+KEPT') this.isRefused = true;
   }
@@ -79,7 +79,7 @@ export class OwnerSwitch {
       return await step(link);
     } catch (error) {
       if (!(error instanceof MigrationError)) throw error;
-      this.problem ??= error.message;
+      this.errorText ??= error.message;
       link.close();
       if (this.link === link) this.link = null;
       return null;
@@ -89,12 +89,13 @@ export class OwnerSwitch {
   private async awaitOwner(): Promise<void> {
     const { host, settings } = this.acceptor;
     for (let aliveMs = host.clock.steadyMs(); ownsAny(this.view.nodes[0], this.slots); await pause(POLL_MS)) {
-      if (this.isRefused) throw new MigrationError(this.problem ?? 'The claim of the target has lost to a newer epoch');
+      if (this.isRefused)
+        throw new MigrationError(this.errorText ?? 'The claim of the target has lost to a newer epoch');
       const target = nodeOf(this.view, this.plan.target);
       if (target !== undefined && (target.flags & FLAG.failed) === 0) aliveMs = host.clock.steadyMs();
       // within a node timeout, each node that has heard a claim corrects this one
       else if (host.clock.steadyMs() - aliveMs > settings.number('cluster-node-timeout'))
-        await this.outbid(this.mostEpoch);
+        await this.outbid(this.maxEpoch);
     }
     if (!ownsAll(nodeOf(this.view, this.plan.target), this.slots))
       throw new MigrationError('Slots are no longer owned by myself');

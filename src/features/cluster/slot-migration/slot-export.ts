@@ -39,9 +39,9 @@ export class SlotExport extends MigrationJob {
     else if (target === undefined || (target.flags & FLAG.failed) !== 0) this.stop('The target has failed');
   }
 
-  override stop(problem: string): void {
+  override stop(errorText: string): void {
     if (this.canStop) this.link.close();
-    super.stop(problem);
+    super.stop(errorText);
   }
 
   cancel(): void {
@@ -112,10 +112,10 @@ export class SlotExport extends MigrationJob {
     const { stream, settings } = this.acceptor;
     const limits = newConnectionLimits();
     readConnectionLimits(settings, limits);
-    while (this.changes !== null && this.problem === null) {
+    while (this.changes !== null && this.errorText === null) {
       const end = stream.headNow();
-      const problem = this.changes.read();
-      if (problem !== null) this.stop(problem);
+      const errorText = this.changes.read();
+      if (errorText !== null) this.stop(errorText);
       if (this.changes.bytes > limits.output[OUTPUT_CLASS.replica].hardBytes)
         this.stop('The slots change faster than the target takes the changes (client-output-buffer-limit replica)');
       await (this.changes.offset < end ? nextIteration() : pause(POLL_MS));
@@ -156,7 +156,7 @@ export class SlotExport extends MigrationJob {
   /** The note outlives this process, so its successor knows that the target may claim (resumed-switch.ts). */
   private async switchWithNote(): Promise<void> {
     const { acceptor, plan } = this;
-    const note = { plan, mostEpoch: this.view.currentEpoch + EPOCH_MARGIN };
+    const note = { plan, maxEpoch: this.view.currentEpoch + EPOCH_MARGIN };
     const slots: SlotRange[] = [[this.slots[0][0], this.slots[0][0]]];
     try {
       await askWorker(acceptor, { type: 'mark', slots, note: formatNote(note) });

@@ -62,7 +62,7 @@ export class SlotImport extends MigrationJob {
     const { settings, clientRecords } = this.acceptor;
     if (clientRecords.read(this.client.record)?.id !== this.client.id) this.stop('Connection lost to source');
     if (this.silentMs > settings.number('repl-timeout') * 1000) this.stop('The source is silent (repl-timeout)');
-    if (this.problem !== null || this.isConfirmed) return true;
+    if (this.errorText !== null || this.isConfirmed) return true;
     if (this.state !== 'failover-granted' || this.openSteps > 0) return false;
     if (!ownsAny(this.view.nodes[0], this.slots)) return true;
     const timeoutMs = settings.number('cluster-node-timeout');
@@ -75,7 +75,7 @@ export class SlotImport extends MigrationJob {
 
   /** Have most masters answered a ping after this time? */
   private hasMajoritySince(unixMs: number): boolean {
-    const { contacts } = new BusStatus(this.acceptor.memory.features.cluster!.status).figures;
+    const { contacts } = new BusStatus(this.acceptor.memory.features.cluster!.status).stats;
     const [myself] = this.view.nodes;
     const voters = this.view.nodes.filter(({ slots }) => slots.length > 0);
     const heard = voters.filter((node) => node === myself || (contacts[node.id]?.pongReceived ?? 0) > unixMs);
@@ -111,7 +111,7 @@ export class SlotImport extends MigrationJob {
       this.throwIfStopped();
       if (this.canStop === (step.type === 'end')) throw new MigrationError(`Unexpected step ${step.type}`);
       if (step.type === 'data') return this.apply(step.bytes);
-      if (step.type === 'take') return this.claim(step.epoch, step.mostEpoch);
+      if (step.type === 'take') return this.claim(step.epoch, step.maxEpoch);
       if (step.type === 'sync') return this.sync();
       this.isConfirmed = true;
       this.wake();
@@ -137,7 +137,7 @@ export class SlotImport extends MigrationJob {
   }
 
   /** Commands wait until the source has accepted the claim: it may have got a higher epoch meanwhile. */
-  private async claim(epoch: number, mostEpoch: number): Promise<void> {
+  private async claim(epoch: number, maxEpoch: number): Promise<void> {
     const { cluster } = this.acceptor.features;
     const { slots, plan } = this;
     // FLUSHALL may have come since SYNC
@@ -146,9 +146,9 @@ export class SlotImport extends MigrationJob {
     this.throwIfLeaving();
     this.enter('failover-granted');
     this.acceptor.features.cluster!.table.holdCommands(slots);
-    const reply = await cluster!.command({ name: 'take-slots', slots, node: plan.source, epoch, mostEpoch });
+    const reply = await cluster!.command({ name: 'take-slots', slots, node: plan.source, epoch, maxEpoch });
     this.claimedMs = this.acceptor.host.clock.monotonicMs();
-    if ('error' in reply) this.problem = reply.error.replace(/^ERR /, '');
+    if ('error' in reply) this.errorText = reply.error.replace(/^ERR /, '');
     this.throwIfStopped();
   }
 }

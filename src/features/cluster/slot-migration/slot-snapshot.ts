@@ -55,7 +55,7 @@ export class SlotSnapshot {
   read(to: Buffer): Buffer | null {
     const bytes = this.pipe.read(READER, to);
     if (bytes === PIPE.gone) throw new MigrationError('The target is so slow that writes would wait (snapshot-memory)');
-    if (this.result?.problem) throw new MigrationError(`The snapshot is not complete: ${this.result.problem}`);
+    if (this.result?.errorText) throw new MigrationError(`The snapshot is not complete: ${this.result.errorText}`);
     return bytes === PIPE.ended ? null : to.subarray(0, bytes);
   }
 

@@ -44,7 +44,7 @@ export class DataLink {
     this.raft = new RaftWords(features.raft!);
     const words = new Int32Array(shared.process);
     this.doorbells = Array.from(
-      { length: FIRST_WORKER + shared.mostWorkers },
+      { length: FIRST_WORKER + shared.maxWorkers },
       (_, thread) => new Doorbell(words, PROCESS.doorbells + thread * DOORBELL_WORDS),
     );
     for (const port of [ports.acceptor, ports.worker])
@@ -91,8 +91,8 @@ export class DataLink {
   }
 }
 
-function errorOf({ problem }: RegionOutcome): Error | null {
-  return problem === undefined ? null : new Error(problem);
+function errorOf({ errorText }: RegionOutcome): Error | null {
+  return errorText === undefined ? null : new Error(errorText);
 }
 
 class LinkedRegion implements RegionData {

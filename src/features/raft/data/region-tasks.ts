@@ -65,8 +65,8 @@ export class RegionTasks {
     const { access, memory } = this.acceptor;
     const hasKeys = access.spaces.some((ks) => Array.from({ length: ks.databases }).some((_, db) => ks.count(db) > 0));
     if (!hasKeys && new RunningScripts(memory.scripts).libraryCodes().length === 0) return false;
-    const { problem } = await this.save({ first: 0, end: access.spaces.length }, path, () => {});
-    if (problem !== undefined) throw new DataSetError(`The data taken over cannot be written: ${problem}`);
+    const { errorText } = await this.save({ first: 0, end: access.spaces.length }, path, () => {});
+    if (errorText !== undefined) throw new DataSetError(`The data taken over cannot be written: ${errorText}`);
     return true;
   }
 
@@ -81,7 +81,7 @@ export class RegionTasks {
       return {};
     } catch (error) {
       if (error instanceof DamageError || (error instanceof Error && 'syscall' in error))
-        return { problem: error.message };
+        return { errorText: error.message };
       throw error;
     }
   }
@@ -140,8 +140,8 @@ export class RegionTasks {
   private async save(range: ShardRange, path: string, begun: (outcome: RegionOutcome) => void): Promise<RegionOutcome> {
     const { snapshots, shutdown } = this.acceptor;
     // A leader may owe its followers a snapshot before it can hand over.
-    if (shutdown.hasBegun && !shutdown.isHandingOver) return { problem: 'the server is shutting down' };
-    if (snapshots.running) return { problem: SAVE_LATER };
+    if (shutdown.hasBegun && !shutdown.isHandingOver) return { errorText: 'the server is shutting down' };
+    if (snapshots.running) return { errorText: SAVE_LATER };
     const journals = this.journalsOf(range);
     const shards = journals.map(({ shard }) => shard);
     const noteHeads = (): boolean => {
@@ -152,12 +152,12 @@ export class RegionTasks {
     const cut = await snapshots.cut(noteHeads, null, shards);
     begun({ heads });
     const name = basename(path);
-    const { problem } = await snapshots.write(
+    const { errorText } = await snapshots.write(
       cut!,
-      [{ shards, folder: dirname(path), workingName: name, finalName: name }],
+      [{ shards, directory: dirname(path), workingName: name, finalName: name }],
       false,
     );
-    return problem === '' ? {} : { problem };
+    return errorText === '' ? {} : { errorText };
   }
 
   /** `also` runs under the same latches. */

@@ -20,7 +20,7 @@ import { SHARD_F64 } from '../../../storage/shard/shared-memory.ts';
 import { BadRoundError, partsOfRound, type RoundPart, timeOfRound } from '../data-round.ts';
 
 /** A shard's time follows the leader's clock by at most this much. Else one wrong clock would stop time in the whole group. */
-export const MOST_AHEAD_MS = 5000;
+export const MAX_AHEAD_MS = 5000;
 
 export class RoundApplier {
   private readonly executor: Executor;
@@ -30,7 +30,7 @@ export class RoundApplier {
   private readonly onBadRecord: (error: BadRoundError) => void;
 
   /**
-   * `executor`: its context has no takers, and only this object uses it. `onBadRecord` is called for a record that cannot be applied, under
+   * `executor`: its context has no sinks, and only this object uses it. `onBadRecord` is called for a record that cannot be applied, under
    * the latches of what the round has changed. If it returns, the record is skipped. If it throws, `apply` ends with that error.
    */
   constructor(executor: Executor, onBadRecord: (error: BadRoundError) => void) {
@@ -74,7 +74,7 @@ export class RoundApplier {
   private enterShards(leaderMs: number, { first, end }: ShardRange, nowMs: number): number {
     const { executor } = this;
     const { ctx, f64s } = executor;
-    const offsetMs = Math.min(Math.max(leaderMs - nowMs, 0), MOST_AHEAD_MS);
+    const offsetMs = Math.min(Math.max(leaderMs - nowMs, 0), MAX_AHEAD_MS);
     for (let shard = first; shard < end; shard++) f64s[shard][SHARD_F64.leaderOffsetMs] = offsetMs;
     executor.clockMs = nowMs;
     const shardsMs = executor.enterShards();

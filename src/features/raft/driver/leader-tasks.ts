@@ -24,8 +24,8 @@ interface Task {
 }
 
 /** How many election timeouts a step may take: few while clients wait for it. */
-const PATIENCE = 20;
-const PATIENCE_WITH_PAUSE = 2;
+const TIMEOUT = 20;
+const TIMEOUT_WITH_PAUSE = 2;
 
 export class LeaderTasks {
   private readonly region: DriverContext;
@@ -94,8 +94,8 @@ export class LeaderTasks {
       task.waitsSinceMs = nowMs;
     }
     if (!this.leads(task.leadership)) return new Error('the leader has changed');
-    const patience = this.driver.wanted === 'serving' ? PATIENCE : PATIENCE_WITH_PAUSE;
-    const isLate = nowMs - task.waitsSinceMs > patience * this.region.host.timing.electionMs;
+    const timeout = this.driver.wanted === 'serving' ? TIMEOUT : TIMEOUT_WITH_PAUSE;
+    const isLate = nowMs - task.waitsSinceMs > timeout * this.region.host.timing.electionMs;
     return isLate ? new Error('the other nodes did not answer in time') : 'waits';
   }
 

@@ -16,7 +16,7 @@ import { callLeader, type Invitation } from './leader-calls.ts';
 import { ownAddress } from './own-address.ts';
 
 /** Members that start together may come up in any order. */
-const PATIENCE_MS = 60_000;
+const TIMEOUT_MS = 60_000;
 const RETRY_MS = 100;
 const ANSWER_MS = 5000;
 const PASSING_ERRORS = /^-(LOADING|CLUSTERDOWN|TRYAGAIN|BUSY) /;
@@ -32,7 +32,7 @@ export async function joinGroup(
 ): Promise<{ group: GroupFacts; node: NodeId }> {
   const transport = transportOf(settings);
   const title = `Cannot join the group at ${settings.text('raft-join')}`;
-  const endMs = systemClock.steadyMs() + PATIENCE_MS;
+  const endMs = systemClock.steadyMs() + TIMEOUT_MS;
   for (let logged = ''; ; await pause(RETRY_MS)) {
     try {
       const { group, leader, seen } = await askMember(settings, transport);
@@ -44,10 +44,10 @@ export async function joinGroup(
     } catch (error) {
       const { message, code } = error as NodeJS.ErrnoException;
       // a name with several addresses fails with a code alone
-      const problem = message || String(code);
+      const errorText = message || String(code);
       if (error instanceof RaftStartError || systemClock.steadyMs() > endMs)
-        throw new RaftStartError(`${title}: ${problem}`);
-      if (problem !== logged) log(`${title} yet: ${(logged = problem)}`);
+        throw new RaftStartError(`${title}: ${errorText}`);
+      if (errorText !== logged) log(`${title} yet: ${(logged = errorText)}`);
     }
   }
 }

@@ -11,7 +11,7 @@ import type { RaftThread } from './raft-thread.ts';
 
 const POLL_MS = 5;
 /** Election timeouts that a request waits for a step. */
-const PATIENCE = 10;
+const TIMEOUT = 10;
 const NO_LEADER = 'the group has no leader';
 
 function finished(begin: (done: Done) => void): Promise<void> {
@@ -139,7 +139,7 @@ export class GroupRequests {
   }
 
   /** False: the time is over. */
-  private async until(condition: () => boolean, elections = PATIENCE): Promise<boolean> {
+  private async until(condition: () => boolean, elections = TIMEOUT): Promise<boolean> {
     const { nowMs, timing } = this.thread;
     for (const endMs = nowMs() + elections * timing.electionMs; !condition(); await pause(POLL_MS))
       if (nowMs() > endMs) return false;

@@ -14,25 +14,25 @@ import { ownAddress } from './own-address.ts';
 
 /** Returns the identity that counts now. The setting may stay: it names the old group, so it works only once. */
 export async function rescueIfWanted(
-  folder: string,
+  directory: string,
   identity: NodeIdentity,
   settings: SettingsStore,
   log: (text: string) => void,
 ): Promise<NodeIdentity> {
   const from = settings.text('raft-rescue');
   if (from === identity.group.id) {
-    checkRegions(new NodeStores(folder, identity, settings), identity.group.shards);
+    checkRegions(new NodeStores(directory, identity, settings), identity.group.shards);
     // first: the old group must never see the changed logs
     identity = { ...identity, group: { ...identity.group, ...newGroupKeys() }, rescue: { from, isDone: false } };
-    writeIdentity(systemFiles, folder, identity);
+    writeIdentity(systemFiles, directory, identity);
   }
   const { rescue, group } = identity;
   if (from !== '' && from !== rescue?.from)
     throw new RaftStartError(`raft-rescue names another group than ${group.id}`);
   if (rescue === undefined || rescue.isDone) return identity;
-  await dropOtherMembers(folder, identity, settings);
+  await dropOtherMembers(directory, identity, settings);
   const rescued = { ...identity, rescue: { ...rescue, isDone: true } };
-  writeIdentity(systemFiles, folder, rescued);
+  writeIdentity(systemFiles, directory, rescued);
   log(`This node has left the group ${rescue.from}. Writes that had not reached it are lost.`);
   return rescued;
 }
@@ -56,8 +56,8 @@ function checkRegions(stores: NodeStores, shardCount: number): void {
   }
 }
 
-async function dropOtherMembers(folder: string, identity: NodeIdentity, settings: SettingsStore): Promise<void> {
-  const stores = new NodeStores(folder, identity, settings);
+async function dropOtherMembers(directory: string, identity: NodeIdentity, settings: SettingsStore): Promise<void> {
+  const stores = new NodeStores(directory, identity, settings);
   const bytes = encodeMembers({ nodes: [{ id: identity.node, ...ownAddress(settings), isVoter: true }] });
   const regions = stores.regionNumbers();
   for (const region of regions) {

@@ -8,20 +8,20 @@ import { type NodeIdentity, storedRegions, writeIdentity } from '../store/node-i
 import { ownAddress } from './own-address.ts';
 import { ThreadDisk } from './thread-disk.ts';
 
-const MOST_SEGMENT_BYTES = 16 * 2 ** 20;
+const MAX_SEGMENT_BYTES = 16 * 2 ** 20;
 /** The disk gets space back by whole segments. */
 const SEGMENTS_PER_SNAPSHOT = 4;
 
 export class NodeStores implements StoreParts, RegionLimits {
   readonly disk = new ThreadDisk();
-  readonly folder: string;
+  readonly directory: string;
   readonly salt: number;
   private readonly identity: NodeIdentity;
   private readonly settings: SettingsStore;
   private readonly stores: FileStore[] = [];
 
-  constructor(folder: string, identity: NodeIdentity, settings: SettingsStore) {
-    this.folder = folder;
+  constructor(directory: string, identity: NodeIdentity, settings: SettingsStore) {
+    this.directory = directory;
     this.salt = identity.salt;
     this.identity = identity;
     this.settings = settings;
@@ -33,11 +33,11 @@ export class NodeStores implements StoreParts, RegionLimits {
     const store = new FileStore(this, 0);
     await promisify(foundGroup)(store, node, ownAddress(this.settings), group.shards, data);
     store.close();
-    writeIdentity(this.disk.files, this.folder, this.identity);
+    writeIdentity(this.disk.files, this.directory, this.identity);
   }
 
   regionNumbers(): number[] {
-    return storedRegions(this.disk.files, this.folder);
+    return storedRegions(this.disk.files, this.directory);
   }
 
   open(region: number): FileStore {
@@ -51,7 +51,7 @@ export class NodeStores implements StoreParts, RegionLimits {
   }
 
   segmentBytes(): number {
-    return Math.min(Math.ceil(this.snapshotAfterBytes / SEGMENTS_PER_SNAPSHOT), MOST_SEGMENT_BYTES);
+    return Math.min(Math.ceil(this.snapshotAfterBytes / SEGMENTS_PER_SNAPSHOT), MAX_SEGMENT_BYTES);
   }
 
   /** Grows with the data, so snapshots at most double what is written. */

@@ -16,14 +16,14 @@ export class RaftNode {
   readonly identity: NodeIdentity;
   /** It makes a new group, with the data that the directory has. */
   readonly founds: boolean;
-  private readonly folder: string;
+  private readonly directory: string;
   private readonly waiting = new Map<number, (reply: string) => void>();
   private thread: Worker | null = null;
   private isOpen = false;
   private requests = 0;
 
-  constructor(folder: string, identity: NodeIdentity, founds: boolean) {
-    this.folder = folder;
+  constructor(directory: string, identity: NodeIdentity, founds: boolean) {
+    this.directory = directory;
     this.identity = identity;
     this.founds = founds;
   }
@@ -31,7 +31,7 @@ export class RaftNode {
   /** The workers run, and have loaded the data of a founder. */
   async start(acceptor: Acceptor): Promise<void> {
     const { memory, settings, startup, supervisor } = acceptor;
-    const { folder } = this;
+    const { directory } = this;
     const shards = memory.shared.shards.length;
     if (settings.number('raft-regions') > shards)
       startup.fatal(`raft-regions is more than the ${shards} shards. A new group takes their number from --shards.`);
@@ -41,7 +41,7 @@ export class RaftNode {
     const identity = { ...this.identity, group: { ...this.identity.group, shards } };
     this.thread = new Worker(threadUrl('raft'), {
       ...{ name: 'skein-raft', trackUnmanagedFds: false, transferList: Object.values(ports) },
-      workerData: { memory, ports, folder, identity, founding } satisfies RaftThreadData,
+      workerData: { memory, ports, directory, identity, founding } satisfies RaftThreadData,
     });
     supervisor.watch(this.thread, 'the Raft thread', () => false);
     this.thread.on('message', (message: FromRaftThread) => this.onMessage(message, acceptor));
@@ -50,7 +50,7 @@ export class RaftNode {
   }
 
   private async saveOldData(tasks: RegionTasks, { log, startup }: Acceptor): Promise<string | null> {
-    const path = `${this.folder}/first-data.rdb`;
+    const path = `${this.directory}/first-data.rdb`;
     systemFiles.remove(path);
     const failed = (error: unknown) => startup.fail('The group cannot be made', error);
     if (!(await tasks.saveOldData(path).catch(failed))) return null;

@@ -4,7 +4,7 @@ import { chmodSync, constants, statSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { missingPortError } from '../../../config/listeners.ts';
 import type { LoadedSettings } from '../../../config/settings-parser.ts';
-import { EXCLUDED_BY_RAFT, raftFolder } from '../../../config/settings-raft.ts';
+import { EXCLUDED_BY_RAFT, raftDirectory } from '../../../config/settings-raft.ts';
 import { SettingsStore } from '../../../config/settings-store.ts';
 import { settingByName } from '../../../config/settings-table.ts';
 import { OWNER_ONLY, systemFiles } from '../../../env/files.ts';
@@ -15,10 +15,10 @@ import { listenTcp } from '../../../server/net/listener.ts';
 import { transportOf } from '../../../server/net/peer-transport.ts';
 import { TlsSettingsError } from '../../../server/net/tls-material.ts';
 import { placeOf } from '../../../server/persistence/data-directory.ts';
-import { claimFolder } from '../../../server/persistence/folder-claim.ts';
+import { claimDirectory } from '../../../server/persistence/directory-claim.ts';
 import { TOP_MANIFEST } from '../../../storage/files/data-set.ts';
 import { findRedisJournal } from '../../../storage/files/redis-files.ts';
-import { prepareNewFolder } from '../store/file-store.ts';
+import { prepareNewDirectory } from '../store/file-store.ts';
 import {
   type GroupFacts,
   IDENTITY_FILE,
@@ -59,29 +59,29 @@ async function findNode(
   host: Host,
   log: (text: string) => void,
 ): Promise<RaftNode> {
-  const folder = raftFolder(settings.path('dir'));
-  const problem = conflictOf(settings) ?? claimFolder({ ...placeOf(settings), folder }, host);
-  if (problem !== null) throw new RaftStartError(problem);
+  const directory = raftDirectory(settings.path('dir'));
+  const errorText = conflictOf(settings) ?? claimDirectory({ ...placeOf(settings), directory }, host);
+  if (errorText !== null) throw new RaftStartError(errorText);
   // certificates and ports must work before the group hears of this node
   transportOf(settings);
   await probePort(settings, clientPortSetting(settings), settings.number(clientPortSetting(settings)));
   await probePort(settings, 'raft-port', raftPort(settings));
-  const stored = readIdentity(systemFiles, folder);
+  const stored = readIdentity(systemFiles, directory);
   if (stored !== null) {
     checkFit(given, stored.group);
-    protectIdentity(`${folder}/${IDENTITY_FILE}`, log);
-    return new RaftNode(folder, await rescueIfWanted(folder, stored, settings, log), false);
+    protectIdentity(`${directory}/${IDENTITY_FILE}`, log);
+    return new RaftNode(directory, await rescueIfWanted(directory, stored, settings, log), false);
   }
-  if (settings.text('raft-rescue') !== '') throw new RaftStartError(`raft-rescue finds no member in ${folder}`);
+  if (settings.text('raft-rescue') !== '') throw new RaftStartError(`raft-rescue finds no member in ${directory}`);
   const founds = settings.text('raft-join') === '';
   if (!founds) refuseOldData(settings);
-  prepareNewFolder(systemFiles, folder);
+  prepareNewDirectory(systemFiles, directory);
   // the identity has the secret of the group
-  chmodSync(folder, 0o700);
-  if (founds) return new RaftNode(folder, newIdentity(settings), true);
+  chmodSync(directory, 0o700);
+  if (founds) return new RaftNode(directory, newIdentity(settings), true);
   const identity = { ...(await joinGroup(settings, (group) => checkFit(given, group), log)), salt: random32() };
-  writeIdentity(systemFiles, folder, identity);
-  return new RaftNode(folder, identity, false);
+  writeIdentity(systemFiles, directory, identity);
+  return new RaftNode(directory, identity, false);
 }
 
 /** Earlier versions let everybody read this file, which has the secret of the group. */
@@ -119,7 +119,7 @@ async function probePort(settings: SettingsStore, name: string, port: number): P
 
 function refuseOldData(settings: SettingsStore): void {
   const place = placeOf(settings);
-  const paths = [`${place.folder}/${TOP_MANIFEST}`, resolve(place.parent, settings.path('dbfilename'))];
+  const paths = [`${place.directory}/${TOP_MANIFEST}`, resolve(place.parent, settings.path('dbfilename'))];
   const found = paths.find(systemFiles.exists) ?? findRedisJournal(place)?.what;
   if (found === undefined) return;
   throw new RaftStartError(

@@ -8,7 +8,7 @@ import type { NodeIdentity } from '../store/node-identity.ts';
 export interface RaftThreadData {
   readonly memory: ProcessMemory;
   readonly ports: RegionTasks['ports'];
-  readonly folder: string;
+  readonly directory: string;
   readonly identity: NodeIdentity;
   /** The thread makes a new group, with the keys of the RDB file `data`, and then stores the identity. */
   readonly founding: { readonly data: string | null } | null;

@@ -24,7 +24,7 @@ import type { FromRaftThread, RaftThreadData, ThreadRequest, ToRaftThread } from
 
 const HEARTBEATS_PER_ELECTION = 8;
 const TICKS_PER_HEARTBEAT = 4;
-const MOST_HEARTBEAT_MS = 100;
+const MAX_HEARTBEAT_MS = 100;
 /** Leases hold while no clock is faster or slower by more than this share. chrony slews by 8.3 % at most. */
 const CLOCK_DRIFT = 0.1;
 const UPKEEP_MS = 100;
@@ -53,14 +53,14 @@ export class RaftThread implements RegionHost {
   constructor(data: RaftThreadData, acceptor: MessagePort) {
     const { memory, identity } = data;
     const { electionMs, shards } = identity.group;
-    const heartbeatMs = Math.min(electionMs / HEARTBEATS_PER_ELECTION, MOST_HEARTBEAT_MS);
+    const heartbeatMs = Math.min(electionMs / HEARTBEATS_PER_ELECTION, MAX_HEARTBEAT_MS);
     this.id = identity.node;
     this.shardCount = shards;
     this.timing = { electionMs, heartbeatMs, drift: CLOCK_DRIFT };
     this.data = data;
     this.acceptor = acceptor;
     this.settings = new SettingsStore(memory.settings);
-    this.stores = new NodeStores(data.folder, identity, this.settings);
+    this.stores = new NodeStores(data.directory, identity, this.settings);
     this.network = new NodeNetwork(this);
     this.dataLink = new DataLink(memory, data.ports);
     this.words = new RaftWords(memory.features.raft!);

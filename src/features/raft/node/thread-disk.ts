@@ -13,7 +13,7 @@ const FAST_SYNC_MS = 3;
 /** On such a disk, even a write into the page cache may wait. */
 const SLOW_SYNC_MS = 50;
 const SHORT_WRITE_BYTES = 2 ** 20;
-const MOST_WRITE_BYTES = 2 ** 26;
+const MAX_WRITE_BYTES = 2 ** 26;
 
 /** The system frees the blocks of a removed file at its last close, which takes long for a large one. */
 function removeInBackground(path: string): void {
@@ -31,18 +31,18 @@ async function writeInBackground(fd: number, parts: Uint8Array[], bytes: number,
   const hasShortParts = bytes < parts.length * 2 ** 16;
   for (const part of hasShortParts ? [Buffer.concat(parts)] : parts) {
     for (let at = 0; at < part.length; ) {
-      const some = part.subarray(at, at + MOST_WRITE_BYTES);
+      const some = part.subarray(at, at + MAX_WRITE_BYTES);
       at += (await write(fd, some, 0, some.length, position + at)).bytesWritten;
     }
     position += part.length;
   }
 }
 
-async function syncInBackground(fd: number, folder: string | null): Promise<void> {
+async function syncInBackground(fd: number, directory: string | null): Promise<void> {
   await promisify(fs.fdatasync)(fd);
-  // see `systemFiles.syncFolder`
-  if (folder === null || process.platform === 'win32') return;
-  const handle = await fs.promises.open(folder, 'r');
+  // see `systemFiles.syncDirectory`
+  if (directory === null || process.platform === 'win32') return;
+  const handle = await fs.promises.open(directory, 'r');
   await handle.sync().finally(() => handle.close());
 }
 
@@ -71,13 +71,13 @@ export class ThreadDisk implements StoreDisk {
     else writeInBackground(fd, parts, bytes, position).then(() => done(null), done);
   }
 
-  sync(fd: number, folder: string | null, done: Done): void {
+  sync(fd: number, directory: string | null, done: Done): void {
     const beganMs = systemClock.steadyMs();
     const synced: Done = (error) => {
       this.lastSyncMs = systemClock.steadyMs() - beganMs;
       done(error);
     };
-    if (this.isShort && this.lastSyncMs < FAST_SYNC_MS) this.blocking.sync(fd, folder, synced);
-    else syncInBackground(fd, folder).then(() => synced(null), synced);
+    if (this.isShort && this.lastSyncMs < FAST_SYNC_MS) this.blocking.sync(fd, directory, synced);
+    else syncInBackground(fd, directory).then(() => synced(null), synced);
   }
 }

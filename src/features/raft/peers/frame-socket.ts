@@ -11,7 +11,7 @@ import { BadMessageError } from '../message-codec.ts';
 
 /** `long` announces the length of a message that comes in frames of the type `piece`. */
 export const FRAME = { ping: 0, json: 1, message: 2, long: 3, piece: 4 } as const;
-export const MOST_FRAME_BYTES = 256 * 1024;
+export const MAX_FRAME_BYTES = 256 * 1024;
 const HEADER_BYTES = 5;
 const CHECK_MS = 250;
 
@@ -25,12 +25,12 @@ export class FrameSocket {
   reason: string | null = null;
   private readonly resolveClosed: (reason: string) => void;
   private readonly timer = setInterval(() => this.check(), CHECK_MS);
-  private patienceMs: number;
+  private timeoutMs: number;
   /** Counts checks, not time: while this thread stands still, it cannot hear the other side. */
   private silentMs = 0;
   private hasSent = false;
   private isTrusted = false;
-  private readonly mostUntrustedBytes: number;
+  private readonly maxUntrustedBytes: number;
   private chunks: Buffer[] = [];
   private chunkBytes = 0;
   private neededBytes = HEADER_BYTES;
@@ -42,10 +42,10 @@ export class FrameSocket {
   };
 
   /** `trust` must follow within `handshakeMs`. */
-  constructor(socket: Socket, handshakeMs: number, mostUntrustedBytes = Number.POSITIVE_INFINITY) {
-    this.mostUntrustedBytes = mostUntrustedBytes;
+  constructor(socket: Socket, handshakeMs: number, maxUntrustedBytes = Number.POSITIVE_INFINITY) {
+    this.maxUntrustedBytes = maxUntrustedBytes;
     this.socket = socket;
-    this.patienceMs = handshakeMs;
+    this.timeoutMs = handshakeMs;
     ({ promise: this.closed, resolve: this.resolveClosed } = Promise.withResolvers<string>());
     socket.setNoDelay(true);
     socket.on('data', (chunk: Buffer) => this.receive(chunk));
@@ -54,14 +54,14 @@ export class FrameSocket {
     socket.resume();
   }
 
-  /** The handshake is over. From now on the other side may be silent for `patienceMs`. */
-  trust(patienceMs: number): void {
+  /** The handshake is over. From now on the other side may be silent for `timeoutMs`. */
+  trust(timeoutMs: number): void {
     this.isTrusted = true;
-    this.patienceMs = patienceMs;
+    this.timeoutMs = timeoutMs;
     this.silentMs = 0;
   }
 
-  /** `parts` have `bytes` together, at most MOST_FRAME_BYTES. */
+  /** `parts` have `bytes` together, at most MAX_FRAME_BYTES. */
   send(type: number, parts: readonly Uint8Array[], bytes: number): void {
     if (this.reason !== null) return;
     const frame = Buffer.allocUnsafe(HEADER_BYTES + bytes);
@@ -101,8 +101,9 @@ export class FrameSocket {
   }
 
   /** Tells the other side why it should close the connection. Closing it here could discard the text. */
-  refuse(problem: string): void {
-    this.sendJson({ problem });
+  refuse(errorText: string): void {
+    // The name of the field is part of the protocol.
+    this.sendJson({ problem: errorText });
     this.follow(() => {});
   }
 
@@ -116,21 +117,21 @@ export class FrameSocket {
   }
 
   private check(): void {
-    if ((this.silentMs += CHECK_MS) > this.patienceMs) return this.close(`no answer for ${this.patienceMs} ms`);
+    if ((this.silentMs += CHECK_MS) > this.timeoutMs) return this.close(`no answer for ${this.timeoutMs} ms`);
     if (this.isTrusted && !this.hasSent) this.send(FRAME.ping, [], 0);
     this.hasSent = false;
   }
 
   private receive(chunk: Buffer): void {
     if (this.isTrusted) this.silentMs = 0;
-    else if (this.socket.bytesRead > this.mostUntrustedBytes) return this.close('the handshake is too long');
+    else if (this.socket.bytesRead > this.maxUntrustedBytes) return this.close('the handshake is too long');
     this.chunks.push(chunk);
     if ((this.chunkBytes += chunk.length) < this.neededBytes) return;
     const bytes = this.chunks.length === 1 ? chunk : Buffer.concat(this.chunks);
     let at = 0;
     while (this.reason === null) {
       const length = at + HEADER_BYTES > bytes.length ? 0 : bytes.readUInt32LE(at);
-      if (length > MOST_FRAME_BYTES) return this.close('the other side speaks another protocol');
+      if (length > MAX_FRAME_BYTES) return this.close('the other side speaks another protocol');
       this.neededBytes = HEADER_BYTES + length;
       if (at + this.neededBytes > bytes.length) break;
       this.deliver(bytes[at + HEADER_BYTES - 1], bytes.subarray(at + HEADER_BYTES, at + this.neededBytes));

@@ -7,10 +7,10 @@
 import Denque from 'denque';
 import type { Append, Message, NodeId } from '../core/raft-types.ts';
 import { BadMessageError, decodeMessage, encodeMessage, regionOfMessage } from '../message-codec.ts';
-import { FRAME, type FrameSocket, MOST_FRAME_BYTES } from './frame-socket.ts';
+import { FRAME, type FrameSocket, MAX_FRAME_BYTES } from './frame-socket.ts';
 
 /** Beyond this, further rounds are dropped. The leader finds the gap by its next heartbeat. */
-const MOST_WAITING_BYTES = 64 * 2 ** 20;
+const MAX_WAITING_BYTES = 64 * 2 ** 20;
 /** Other work of the thread comes between bursts of this many pieces. */
 const BURST_PIECES = 8;
 const LENGTH_BYTES = 6;
@@ -37,10 +37,10 @@ function* inPieces(region: number, parts: Uint8Array[], bytes: number): Generato
   let piece: WaitingFrame = { region, type: FRAME.piece, parts: [], bytes: 0 };
   for (const part of parts) {
     for (let at = 0; at < part.length; ) {
-      const some = part.subarray(at, at + MOST_FRAME_BYTES - piece.bytes);
+      const some = part.subarray(at, at + MAX_FRAME_BYTES - piece.bytes);
       at += some.length;
       piece.parts.push(some);
-      if ((piece.bytes += some.length) < MOST_FRAME_BYTES) continue;
+      if ((piece.bytes += some.length) < MAX_FRAME_BYTES) continue;
       yield piece;
       piece = { ...piece, parts: [], bytes: 0 };
     }
@@ -78,11 +78,11 @@ export class PeerLink {
     let bytes = 0;
     for (const part of parts) bytes += part.length;
     const wasIdle = waiting.length === 0;
-    if (!hasRounds || (wasIdle && bytes <= MOST_FRAME_BYTES && !frames.socket.writableNeedDrain))
+    if (!hasRounds || (wasIdle && bytes <= MAX_FRAME_BYTES && !frames.socket.writableNeedDrain))
       return frames.send(FRAME.message, parts, bytes);
     // the leader counts this message as a heartbeat, but it may take long to arrive
     this.send(region, heartbeatOf(message as Append));
-    if (this.waitingBytes > MOST_WAITING_BYTES) return;
+    if (this.waitingBytes > MAX_WAITING_BYTES) return;
     for (const frame of inPieces(region, parts, bytes)) {
       waiting.push(frame);
       this.waitingBytes += frame.bytes;

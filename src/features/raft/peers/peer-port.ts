@@ -6,11 +6,11 @@ import { FrameSocket } from './frame-socket.ts';
 import { answerGreeting, type Credentials, greet, type Hello, type Purpose } from './peer-handshake.ts';
 
 /** Strangers must not use up the file descriptors. The oldest goes first, so they cannot keep a member out by waiting. */
-const MOST_STRANGERS = 64;
-const MOST_STRANGER_BYTES = 32 * 1024;
-const LEAST_LINK_PATIENCE_MS = 1250;
+const MAX_STRANGERS = 64;
+const MAX_STRANGER_BYTES = 32 * 1024;
+const MIN_LINK_TIMEOUT_MS = 1250;
 /** For all that costs more to begin again than a link. */
-const LONG_PATIENCE_MS = 10_000;
+const LONG_TIMEOUT_MS = 10_000;
 
 export type Callee = Pick<Member, 'id' | 'host' | 'raftPort'>;
 
@@ -25,19 +25,19 @@ export class PeerPort {
     this.transport = transport;
   }
 
-  private patienceMs(purpose: Purpose): number {
-    return Math.max(2 * this.own.group.electionMs, purpose === 'link' ? LEAST_LINK_PATIENCE_MS : LONG_PATIENCE_MS);
+  private timeoutMs(purpose: Purpose): number {
+    return Math.max(2 * this.own.group.electionMs, purpose === 'link' ? MIN_LINK_TIMEOUT_MS : LONG_TIMEOUT_MS);
   }
 
   async dial({ id, host, raftPort }: Callee, purpose: Purpose): Promise<FrameSocket> {
-    const frames = new FrameSocket(this.transport.connect(host, raftPort), this.patienceMs('link'));
+    const frames = new FrameSocket(this.transport.connect(host, raftPort), this.timeoutMs('link'));
     try {
       await greet(frames, this.own, id, purpose);
     } catch (error) {
       frames.close();
       throw error;
     }
-    frames.trust(this.patienceMs(purpose));
+    frames.trust(this.timeoutMs(purpose));
     return frames;
   }
 
@@ -45,14 +45,14 @@ export class PeerPort {
   accept(socket: Socket, use: (frames: FrameSocket, hello: Hello) => void): void {
     const { strangers } = this;
     const [oldest] = strangers;
-    if (strangers.size >= MOST_STRANGERS && strangers.delete(oldest)) oldest.destroy();
+    if (strangers.size >= MAX_STRANGERS && strangers.delete(oldest)) oldest.destroy();
     strangers.add(socket);
     socket.on('error', () => {}).on('close', () => strangers.delete(socket));
-    const frames = new FrameSocket(this.transport.accept(socket), LONG_PATIENCE_MS, MOST_STRANGER_BYTES);
+    const frames = new FrameSocket(this.transport.accept(socket), LONG_TIMEOUT_MS, MAX_STRANGER_BYTES);
     answerGreeting(frames, this.own).then(
       (hello) => {
         strangers.delete(socket);
-        frames.trust(this.patienceMs(hello.purpose));
+        frames.trust(this.timeoutMs(hello.purpose));
         use(frames, hello);
       },
       (error: Error) => {

@@ -9,7 +9,7 @@ import { crc32 } from 'node:zlib';
 import { DamageError } from '../../../storage/files/damage.ts';
 import { Crc64 } from '../../../storage/types/crc64.ts';
 import type { SnapshotOffer } from '../core/raft-types.ts';
-import { FRAME, type FrameSocket, MOST_FRAME_BYTES } from './frame-socket.ts';
+import { FRAME, type FrameSocket, MAX_FRAME_BYTES } from './frame-socket.ts';
 
 /** Pieces on their way. This bounds the receiver's memory, and the queues in the network that heartbeats share. */
 const WINDOW = 16;
@@ -45,7 +45,7 @@ export async function sendSnapshot(
   path: string,
 ): Promise<void> {
   const fd = openSync(path, 'r');
-  const file = createReadStream(path, { fd, highWaterMark: MOST_FRAME_BYTES });
+  const file = createReadStream(path, { fd, highWaterMark: MAX_FRAME_BYTES });
   let frames: FrameSocket | undefined;
   try {
     frames = await dial();

@@ -26,7 +26,7 @@ const INVALIDATE_ALL = '>2\r\n$10\r\ninvalidate\r\n_\r\n';
 
 const RETRY_MS = 25;
 /** A former leader has at least this time for its last replies. */
-const LEAST_GRACE_MS = 1000;
+const MIN_GRACE_MS = 1000;
 /** What remains of that time once Raft has lost its own connection to that member: for replies that are on their way. */
 const UNREACHABLE_GRACE_MS = 100;
 const OUTPUT_PAUSE_BYTES = 1 << 20;
@@ -122,7 +122,7 @@ export class LeaderRequests implements LinkEvents {
     const { settings, server } = this.worker;
     const nowMs = server.steadyMs();
     const graceMs = Math.max(
-      LEAST_GRACE_MS,
+      MIN_GRACE_MS,
       settings.number('raft-election-timeout'),
       leader === null ? settings.number('raft-wait') : 0,
     );

@@ -1,10 +1,10 @@
-/** The folder of a region: its vote, its log and its snapshot. docs/internals/formats.md describes the files. */
+/** The directory of a region: its vote, its log and its snapshot. docs/internals/formats.md describes the files. */
 import { dirname } from 'node:path';
 import { closeQuietly, type Files, OPEN, removeQuietly, writeSynced } from '../../../env/files.ts';
 import type { Round, SnapshotHead, Vote } from '../core/raft-types.ts';
 import type { Done, RegionStore, StoredSnapshot } from '../region-ports.ts';
 import { checkedJson, readCheckedJson } from './checked-json.ts';
-import { IDENTITY_FILE, regionFolder } from './node-identity.ts';
+import { IDENTITY_FILE, regionDirectory } from './node-identity.ts';
 import { type LogParts, SegmentLog } from './segment-log.ts';
 import { damage, once } from './store-disk.ts';
 import { readVote, VoteFile } from './vote-file.ts';
@@ -14,48 +14,48 @@ const HEAD_FILE = 'head';
 
 export interface StoreParts extends LogParts {
   /** Of the node. */
-  readonly folder: string;
+  readonly directory: string;
 }
 
-function snapshotPath(folder: string, { index }: SnapshotHead): string {
-  return `${folder}/snapshot-${index}.rdb`;
+function snapshotPath(directory: string, { index }: SnapshotHead): string {
+  return `${directory}/snapshot-${index}.rdb`;
 }
 
 /** Throws DamageError. */
-export function readSnapshot(files: Files, folder: string): StoredSnapshot | null {
-  const head = readCheckedJson<SnapshotHead>(files, `${folder}/${HEAD_FILE}`);
+export function readSnapshot(files: Files, directory: string): StoredSnapshot | null {
+  const head = readCheckedJson<SnapshotHead>(files, `${directory}/${HEAD_FILE}`);
   if (head === null) return null;
-  const path = snapshotPath(folder, head);
+  const path = snapshotPath(directory, head);
   if (!files.exists(path)) throw damage(path, 0, 'the file is missing');
   return { head, path };
 }
 
-/** After a crash the folder is complete, or does not exist. */
-function createFolder(files: Files, folder: string, region: number, fill: (making: string) => void): void {
-  const making = `${regionFolder(folder, region)}.making`;
-  files.removeFolder(making);
-  files.makeFolder(making);
+/** After a crash the directory is complete, or does not exist. */
+function createDirectory(files: Files, directory: string, region: number, fill: (making: string) => void): void {
+  const making = `${regionDirectory(directory, region)}.making`;
+  files.removeDirectory(making);
+  files.makeDirectory(making);
   VoteFile.create(files, making);
   fill(making);
-  files.syncFolder(making);
-  files.rename(making, regionFolder(folder, region));
-  once(() => files.syncFolder(folder));
+  files.syncDirectory(making);
+  files.rename(making, regionDirectory(directory, region));
+  once(() => files.syncDirectory(directory));
 }
 
-function createEmptyFolder(files: Files, folder: string, region: number): void {
-  createFolder(files, folder, region, (making) => SegmentLog.create(files, making));
+function createEmptyDirectory(files: Files, directory: string, region: number): void {
+  createDirectory(files, directory, region, (making) => SegmentLog.create(files, making));
 }
 
 /** For a node without an identity: removes what an interrupted first start has left. Throws DamageError if the node has been a member. */
-export function prepareNewFolder(files: Files, folder: string): void {
-  const first = regionFolder(folder, 0);
+export function prepareNewDirectory(files: Files, directory: string): void {
+  const first = regionDirectory(directory, 0);
   if (files.exists(first)) {
-    if (readVote(files, first).vote.term > 0) throw damage(`${folder}/${IDENTITY_FILE}`, 0, 'the file is missing');
+    if (readVote(files, first).vote.term > 0) throw damage(`${directory}/${IDENTITY_FILE}`, 0, 'the file is missing');
     files.rename(first, `${first}.making`);
   }
-  files.makeFolder(folder);
-  files.syncFolder(dirname(folder));
-  createEmptyFolder(files, folder, 0);
+  files.makeDirectory(directory);
+  files.syncDirectory(dirname(directory));
+  createEmptyDirectory(files, directory, 0);
 }
 
 export class FileStore implements RegionStore {
@@ -63,23 +63,23 @@ export class FileStore implements RegionStore {
   snapshotBytes = 0;
   private readonly parts: StoreParts;
   private readonly files: Files;
-  private readonly folder: string;
+  private readonly directory: string;
   private readonly votes: VoteFile;
   private readonly log: SegmentLog;
   private temporaryFiles = 0;
 
-  /** Opens the folder of a region, or creates it. Throws DamageError. */
+  /** Opens the directory of a region, or creates it. Throws DamageError. */
   constructor(parts: StoreParts, region: number) {
     const files = (this.files = parts.disk.files);
-    const folder = (this.folder = regionFolder(parts.folder, region));
+    const directory = (this.directory = regionDirectory(parts.directory, region));
     this.parts = parts;
-    if (!files.exists(folder)) createEmptyFolder(files, parts.folder, region);
+    if (!files.exists(directory)) createEmptyDirectory(files, parts.directory, region);
     // a killed process may have left names that are not durable yet
-    files.syncFolder(parts.folder);
-    files.syncFolder(folder);
-    this.snapshot = readSnapshot(files, folder);
-    this.votes = new VoteFile(files, folder);
-    this.log = new SegmentLog(parts, folder, this.snapshot?.head.index ?? 0);
+    files.syncDirectory(parts.directory);
+    files.syncDirectory(directory);
+    this.snapshot = readSnapshot(files, directory);
+    this.votes = new VoteFile(files, directory);
+    this.log = new SegmentLog(parts, directory, this.snapshot?.head.index ?? 0);
     this.removeUnused(/^(temp|snapshot)-/);
     this.measureSnapshot();
   }
@@ -125,19 +125,19 @@ export class FileStore implements RegionStore {
   }
 
   newSnapshotPath(): string {
-    return `${this.folder}/temp-${++this.temporaryFiles}.rdb`;
+    return `${this.directory}/temp-${++this.temporaryFiles}.rdb`;
   }
 
   adoptSnapshot(from: string, head: SnapshotHead): void {
-    const { files, folder } = this;
-    const path = snapshotPath(folder, head);
-    const nextHead = `${folder}/temp-${HEAD_FILE}`;
+    const { files, directory } = this;
+    const path = snapshotPath(directory, head);
+    const nextHead = `${directory}/temp-${HEAD_FILE}`;
     writeSynced(files, nextHead, checkedJson(head));
     files.rename(from, path);
     once(() => {
-      files.syncFolder(folder);
-      files.rename(nextHead, `${folder}/${HEAD_FILE}`);
-      files.syncFolder(folder);
+      files.syncDirectory(directory);
+      files.rename(nextHead, `${directory}/${HEAD_FILE}`);
+      files.syncDirectory(directory);
     });
     this.snapshot = { head, path };
     this.removeUnused(/^snapshot-/);
@@ -150,7 +150,7 @@ export class FileStore implements RegionStore {
 
   fork(region: number, index: number): void {
     const { parts, snapshot } = this;
-    createFolder(this.files, parts.folder, region, (making) => {
+    createDirectory(this.files, parts.directory, region, (making) => {
       this.log.copyTo(making, index);
       if (snapshot === null) return;
       parts.disk.link(snapshot.path, snapshotPath(making, snapshot.head));
@@ -169,8 +169,8 @@ export class FileStore implements RegionStore {
   }
 
   private removeUnused(names: RegExp): void {
-    for (const name of this.files.list(this.folder)) {
-      const path = `${this.folder}/${name}`;
+    for (const name of this.files.list(this.directory)) {
+      const path = `${this.directory}/${name}`;
       if (names.test(name) && path !== this.snapshot?.path) this.discard(path);
     }
   }

@@ -56,14 +56,14 @@ export function readRange(files: Files, path: string, start: number, end: number
 }
 
 /** Throws DamageError. */
-export function scanLog(files: Files, folder: string, salt: number, snapshotIndex: number): ScannedLog {
-  const names = files.list(folder).filter((name) => /^log-\d{15}$/.test(name));
+export function scanLog(files: Files, directory: string, salt: number, snapshotIndex: number): ScannedLog {
+  const names = files.list(directory).filter((name) => /^log-\d{15}$/.test(name));
   const all = names.sort().map((name) => new Segment(Number(name.slice('log-'.length))));
   if (all.length === 0 || all[0].first > snapshotIndex + 1)
-    throw damage(folder, 0, `the segment with round ${snapshotIndex + 1} is missing`);
+    throw damage(directory, 0, `the segment with round ${snapshotIndex + 1} is missing`);
   let start = 0;
   for (const [i, segment] of all.entries()) {
-    const path = `${folder}/${segment.name}`;
+    const path = `${directory}/${segment.name}`;
     const bytes = readRange(files, path, 0, Number.POSITIVE_INFINITY);
     findRounds(segment, bytes, salt);
     const following = all.at(i + 1);
@@ -81,13 +81,13 @@ export function scanLog(files: Files, folder: string, salt: number, snapshotInde
  */
 export function* roundsAfter(
   files: Files,
-  folder: string,
+  directory: string,
   salt: number,
   snapshot: LogPosition = { index: 0, term: 0 },
 ): Generator<{ round: Round; path: string; offset: number }> {
-  for (const segment of scanLog(files, folder, salt, snapshot.index).segments) {
+  for (const segment of scanLog(files, directory, salt, snapshot.index).segments) {
     if (segment.next <= snapshot.index) continue;
-    const path = `${folder}/${segment.name}`;
+    const path = `${directory}/${segment.name}`;
     const bytes = readRange(files, path, 0, segment.bytes);
     for (let index = Math.max(segment.first, snapshot.index); index < segment.next; index++) {
       const round = decodeRound(bytes, segment.offsetOf(index), index, salt);

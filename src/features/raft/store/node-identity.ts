@@ -1,4 +1,4 @@
-/** The folder of a node, and the file that says who the node is. The file is written as the last step of the first start. */
+/** The directory of a node, and the file that says who the node is. The file is written as the last step of the first start. */
 
 import { type Files, OWNER_ONLY, replaceFile } from '../../../env/files.ts';
 import { random32, randomHex } from '../../../env/random.ts';
@@ -8,7 +8,7 @@ import { checkedJson, readCheckedJson } from './checked-json.ts';
 import { damage } from './store-disk.ts';
 
 export const IDENTITY_FILE = 'identity';
-/** Of all files in the folder. */
+/** Of all files in the directory. */
 const FORMAT = 1;
 
 /** What the first member fixes for all. */
@@ -42,8 +42,8 @@ export function newNodeId(): NodeId {
 }
 
 /** Null: the node has none yet. Throws DamageError. */
-export function readIdentity(files: Files, folder: string): NodeIdentity | null {
-  const path = `${folder}/${IDENTITY_FILE}`;
+export function readIdentity(files: Files, directory: string): NodeIdentity | null {
+  const path = `${directory}/${IDENTITY_FILE}`;
   const stored = readCheckedJson<NodeIdentity & { format: number }>(files, path);
   if (stored === null) return null;
   const { format, ...identity } = stored;
@@ -53,17 +53,18 @@ export function readIdentity(files: Files, folder: string): NodeIdentity | null 
 }
 
 /** The file has the secret of the group, with which one can be any user at any member. */
-export function writeIdentity(files: Files, folder: string, identity: NodeIdentity): void {
-  replaceFile(files, folder, IDENTITY_FILE, checkedJson({ format: FORMAT, ...identity }), OWNER_ONLY);
+export function writeIdentity(files: Files, directory: string, identity: NodeIdentity): void {
+  replaceFile(files, directory, IDENTITY_FILE, checkedJson({ format: FORMAT, ...identity }), OWNER_ONLY);
 }
 
-export function regionFolder(folder: string, region: number): string {
-  return `${folder}/region-${region}`;
+export function regionDirectory(directory: string, region: number): string {
+  return `${directory}/region-${region}`;
 }
 
-/** The regions that have a folder, ascending. Throws DamageError. */
-export function storedRegions(files: Files, folder: string): number[] {
-  if (!files.exists(regionFolder(folder, 0))) throw damage(regionFolder(folder, 0), 0, 'the folder is missing');
-  const names = files.list(folder).filter((name) => /^region-\d+$/.test(name));
+/** The regions that have a directory, ascending. Throws DamageError. */
+export function storedRegions(files: Files, directory: string): number[] {
+  if (!files.exists(regionDirectory(directory, 0)))
+    throw damage(regionDirectory(directory, 0), 0, 'the folder is missing');
+  const names = files.list(directory).filter((name) => /^region-\d+$/.test(name));
   return names.map((name) => Number(name.slice('region-'.length))).sort((a, b) => a - b);
 }

@@ -53,17 +53,11 @@ export function sealHeader(index: number, salt: number): Buffer {
   return encodeHeader({ index, term: 0, length: 0, kind: SEAL, place: 0, bodySum: 0 }, salt);
 }
 
-/** Null: no header with an index from `least` to `most` begins at `at`. */
-export function decodeHeader(
-  bytes: Buffer,
-  at: number,
-  least: number,
-  most: number,
-  salt: number,
-): RecordHeader | null {
+/** Null: no header with an index from `min` to `max` begins at `at`. */
+export function decodeHeader(bytes: Buffer, at: number, min: number, max: number, salt: number): RecordHeader | null {
   if (at + HEADER_BYTES > bytes.length) return null;
   const index = bytes.readUIntLE(at + AT.index, 6);
-  if (index < least || index > most) return null;
+  if (index < min || index > max) return null;
   if (bytes.readUInt32LE(at + AT.headerSum) !== crc32(bytes.subarray(at + AT.bodySum, at + HEADER_BYTES), salt))
     return null;
   return {

@@ -27,7 +27,7 @@ export class SegmentLog {
   /** The first segment may begin earlier. */
   firstIndex: number;
   private readonly parts: LogParts;
-  private readonly folder: string;
+  private readonly directory: string;
   private readonly segments: Segment[];
   /** Of the last segment. */
   private fd: number;
@@ -35,16 +35,16 @@ export class SegmentLog {
   private isNameDurable = true;
   private needsSeal = true;
 
-  static create(files: Files, folder: string): void {
-    writeSynced(files, `${folder}/${new Segment(1).name}`, ZEROS.subarray(0, HEADER_BYTES));
+  static create(files: Files, directory: string): void {
+    writeSynced(files, `${directory}/${new Segment(1).name}`, ZEROS.subarray(0, HEADER_BYTES));
   }
 
-  /** The folder is synced. Cuts off a torn end. Throws DamageError. */
-  constructor(parts: LogParts, folder: string, snapshotIndex: number) {
+  /** The directory is synced. Cuts off a torn end. Throws DamageError. */
+  constructor(parts: LogParts, directory: string, snapshotIndex: number) {
     const { files } = parts.disk;
-    const { segments, obsolete } = scanLog(files, folder, parts.salt, snapshotIndex);
+    const { segments, obsolete } = scanLog(files, directory, parts.salt, snapshotIndex);
     this.parts = parts;
-    this.folder = folder;
+    this.directory = directory;
     this.segments = segments;
     this.firstIndex = segments[0].first;
     for (const segment of obsolete) files.remove(this.pathOf(segment));
@@ -61,7 +61,7 @@ export class SegmentLog {
   }
 
   private pathOf(segment: Segment): string {
-    return `${this.folder}/${segment.name}`;
+    return `${this.directory}/${segment.name}`;
   }
 
   /** The segment that has the round, or will get it. */
@@ -79,14 +79,14 @@ export class SegmentLog {
     const { disk } = this.parts;
     const { next } = this.last;
     if (rounds.some((round, i) => round.index !== next + i)) throw new Error(`rounds do not continue at ${next}`);
-    const problem = this.last.bytes < this.parts.segmentBytes() ? null : errorOf(() => this.beginSegment(next));
-    if (problem !== null) return done(problem);
+    const errorText = this.last.bytes < this.parts.segmentBytes() ? null : errorOf(() => this.beginSegment(next));
+    if (errorText !== null) return done(errorText);
     const { last, fd } = this;
     const { parts, bytes } = this.encode(rounds);
     this.needsSeal = false;
     disk.write(fd, parts, bytes, last.bytes, (writeError) => {
       if (writeError !== null) return done(this.undoWrite(writeError));
-      disk.sync(fd, this.isNameDurable ? null : this.folder, (syncError) => {
+      disk.sync(fd, this.isNameDurable ? null : this.directory, (syncError) => {
         // undone, too: the next start would find the bytes in the page cache, and take them for stored
         if (syncError !== null) return done(this.undoWrite(finalError(syncError)));
         this.fileBytes = Math.max(this.fileBytes, last.bytes + bytes);
@@ -174,7 +174,7 @@ export class SegmentLog {
     // one by one from the end: a crash must leave no gap
     while (this.last !== kept) {
       files.remove(this.pathOf(this.segments.pop()!));
-      files.syncFolder(this.folder);
+      files.syncDirectory(this.directory);
     }
     kept.offsets.length = index + 2 - kept.first;
     this.cutFile();
@@ -185,9 +185,9 @@ export class SegmentLog {
     const { files } = this.parts.disk;
     this.dropAfter(index);
     if (this.last.first !== index + 1) this.beginSegment(index + 1);
-    files.syncFolder(this.folder);
+    files.syncDirectory(this.directory);
     for (const segment of this.segments.splice(0, this.segments.length - 1)) files.remove(this.pathOf(segment));
-    files.syncFolder(this.folder);
+    files.syncDirectory(this.directory);
     this.firstIndex = index + 1;
   }
 
@@ -196,7 +196,7 @@ export class SegmentLog {
     const { files } = this.parts.disk;
     const { segments } = this;
     this.firstIndex = Math.max(this.firstIndex, this.indexBefore(Math.min(index, this.lastIndex) + 1, keepBytes));
-    if (!this.isNameDurable) files.syncFolder(this.folder);
+    if (!this.isNameDurable) files.syncDirectory(this.directory);
     while (segments.length > 1 && segments[1].first <= this.firstIndex)
       removeQuietly(files, this.pathOf(segments.shift()!));
   }
@@ -211,15 +211,15 @@ export class SegmentLog {
     return this.firstIndex;
   }
 
-  /** Gives another folder the log up to the committed round `index` (invariant 3). */
-  copyTo(folder: string, index: number): void {
+  /** Gives another directory the log up to the committed round `index` (invariant 3). */
+  copyTo(directory: string, index: number): void {
     const { disk, salt } = this.parts;
     const open = this.segmentOf(index + 1);
-    if (!this.isNameDurable) disk.files.syncFolder(this.folder);
+    if (!this.isNameDurable) disk.files.syncDirectory(this.directory);
     for (const segment of this.segments)
-      if (segment.first < open.first) disk.link(this.pathOf(segment), `${folder}/${segment.name}`);
+      if (segment.first < open.first) disk.link(this.pathOf(segment), `${directory}/${segment.name}`);
     const rounds = readRange(disk.files, this.pathOf(open), 0, open.offsetOf(index + 1));
-    writeSynced(disk.files, `${folder}/${open.name}`, Buffer.concat([rounds, sealHeader(index + 1, salt)]));
+    writeSynced(disk.files, `${directory}/${open.name}`, Buffer.concat([rounds, sealHeader(index + 1, salt)]));
   }
 
   close(): void {

@@ -9,12 +9,12 @@ export interface StoreDisk {
   link(from: string, to: string): void;
   /** Writes all of `parts`, which have `bytes` together. This and `sync` may work in the background. */
   write(fd: number, parts: Uint8Array[], bytes: number, position: number, done: Done): void;
-  /** Syncs a file, and then `folder` unless it is null. */
-  sync(fd: number, folder: string | null, done: Done): void;
+  /** Syncs a file, and then `directory` unless it is null. */
+  sync(fd: number, directory: string | null, done: Done): void;
 }
 
 /** The most parts that the system takes in one write. */
-const MOST_PARTS = 1024;
+const MAX_PARTS = 1024;
 
 /** A disk that works on the calling thread. */
 export function blockingDisk(files: Files, link: StoreDisk['link']): StoreDisk {
@@ -22,19 +22,19 @@ export function blockingDisk(files: Files, link: StoreDisk['link']): StoreDisk {
     files,
     link,
     write: (fd, parts, _bytes, position, done) => done(errorOf(() => writeManyParts(files, fd, parts, position))),
-    sync: (fd, folder, done) =>
+    sync: (fd, directory, done) =>
       done(
         errorOf(() => {
           files.syncData(fd);
-          if (folder !== null) files.syncFolder(folder);
+          if (directory !== null) files.syncDirectory(directory);
         }),
       ),
   };
 }
 
 function writeManyParts(files: Files, fd: number, parts: Uint8Array[], position: number): void {
-  for (let first = 0; first < parts.length; first += MOST_PARTS) {
-    const some = parts.slice(first, first + MOST_PARTS);
+  for (let first = 0; first < parts.length; first += MAX_PARTS) {
+    const some = parts.slice(first, first + MAX_PARTS);
     const bytes = some.reduce((sum, part) => sum + part.length, 0);
     writeAllParts(files, fd, some, position);
     position += bytes;
@@ -61,9 +61,9 @@ export function once(run: () => void): void {
   if (error !== null) throw finalError(error);
 }
 
-/** An older copy of the folder would forget votes and acknowledgements. */
+/** An older copy of the directory would forget votes and acknowledgements. */
 const ADVICE = 'Remove this node with CLUSTER FORGET, move its folder away, and let it join as a new node.';
 
-export function damage(path: string, offset: number, problem: string): DamageError {
-  return new DamageError(path, offset, problem, ADVICE);
+export function damage(path: string, offset: number, errorText: string): DamageError {
+  return new DamageError(path, offset, errorText, ADVICE);
 }

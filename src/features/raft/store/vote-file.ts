@@ -32,8 +32,8 @@ function rank(vote: Vote | null): number {
 }
 
 /** Throws DamageError. */
-export function readVote(files: Files, folder: string): { vote: Vote; slot: number } {
-  const path = `${folder}/${VOTE_FILE}`;
+export function readVote(files: Files, directory: string): { vote: Vote; slot: number } {
+  const path = `${directory}/${VOTE_FILE}`;
   if (!files.exists(path)) throw damage(path, 0, 'the file is missing');
   const bytes = readWhole(files, path);
   const votes = [0, SLOT_DISTANCE].map((at) => decodeSlot(bytes.subarray(at, at + SLOT.bytes)));
@@ -50,15 +50,19 @@ export class VoteFile {
   private readonly files: Files;
   private readonly fd: number;
 
-  static create(files: Files, folder: string): void {
+  static create(files: Files, directory: string): void {
     const slot = encodeSlot({ term: 0, votedFor: NOBODY });
-    writeSynced(files, `${folder}/${VOTE_FILE}`, Buffer.concat([slot, Buffer.alloc(SLOT_DISTANCE - SLOT.bytes), slot]));
+    writeSynced(
+      files,
+      `${directory}/${VOTE_FILE}`,
+      Buffer.concat([slot, Buffer.alloc(SLOT_DISTANCE - SLOT.bytes), slot]),
+    );
   }
 
-  constructor(files: Files, folder: string) {
+  constructor(files: Files, directory: string) {
     this.files = files;
-    ({ vote: this.vote, slot: this.slot } = readVote(files, folder));
-    this.fd = files.open(`${folder}/${VOTE_FILE}`, OPEN.update);
+    ({ vote: this.vote, slot: this.slot } = readVote(files, directory));
+    this.fd = files.open(`${directory}/${VOTE_FILE}`, OPEN.update);
     files.syncData(this.fd);
   }
 

@@ -44,7 +44,7 @@ export function feedRefusal(log: StreamLog): string | null {
 export class FeedRead {
   private readonly log: StreamLog;
   private readonly changes: FeedChanges;
-  private readonly mostEntries: number;
+  private readonly maxEntries: number;
   private id: string;
   private offset: number;
   /** The database in force at the position; null: the position has not been checked. */
@@ -56,12 +56,12 @@ export class FeedRead {
   /** For each entry: the offset behind it, the number of its changes, and their end in `written`. */
   private readonly entries: number[] = [];
 
-  constructor(log: StreamLog, from: FeedPosition, changes: FeedChanges, mostEntries: number) {
+  constructor(log: StreamLog, from: FeedPosition, changes: FeedChanges, maxEntries: number) {
     this.log = log;
     this.id = from.id;
     this.offset = from.offset;
     this.changes = changes;
-    this.mostEntries = mostEntries;
+    this.maxEntries = maxEntries;
   }
 
   /** Reads on. False: it has reached the end of the stream and found nothing, so the client may wait. */
@@ -108,7 +108,7 @@ export class FeedRead {
     const records = new FeedRecords(this.log, { offset: this.offset, db: this.db! }, this.head);
     const stop = this.offset + STEP_BYTES;
     let changes = 0;
-    while (this.offset < stop && entries.length < 3 * this.mostEntries) {
+    while (this.offset < stop && entries.length < 3 * this.maxEntries) {
       const found = records.next();
       if (found === 'end') break;
       // after entries, the next call gets the error

@@ -12,7 +12,7 @@ import { FeedChanges } from './feed-changes.ts';
 import { FEED_ERROR, type FeedPosition, FeedRead, feedRefusal, positionText } from './feed-read.ts';
 
 const POSITION = /^([0-9a-f]{40})-(\d{1,16})$/;
-const MOST_POSITION_BYTES = 57;
+const MAX_POSITION_BYTES = 57;
 
 export function feedRead(session: Session, args: Args, reply: ReplyWriter): void {
   const { replication, commands, features } = session.server;
@@ -29,7 +29,7 @@ export function feedRead(session: Session, args: Args, reply: ReplyWriter): void
     else return reply.error(ERR.SYNTAX);
     if (Number.isNaN(count) || Number.isNaN(timeoutMs)) return;
   }
-  const from = args.length(2) > MOST_POSITION_BYTES ? null : positionOf(args.text(2), replication);
+  const from = args.length(2) > MAX_POSITION_BYTES ? null : positionOf(args.text(2), replication);
   if (from === null) return reply.error(FEED_ERROR.malformed);
   const read = new FeedRead(replication, from, new FeedChanges(commands, pattern), count);
   features.replication!.readers.read(session, args, read, session.isExecuting ? null : timeoutMs, reply);

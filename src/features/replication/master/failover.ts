@@ -74,21 +74,21 @@ export class Failover {
     await role.follow();
   }
 
-  /** The chosen replica has answered, or cannot be reached. `problem` '': it is the master now. */
-  answered(problem: string): Promise<void> {
+  /** The chosen replica has answered, or cannot be reached. `errorText` '': it is the master now. */
+  answered(errorText: string): Promise<void> {
     return this.endHandOver(
-      problem === '' ? '' : `Failover target rejected psync request, or was not reached: ${problem}`,
+      errorText === '' ? '' : `Failover target rejected psync request, or was not reached: ${errorText}`,
     );
   }
 
-  private async endHandOver(problem: string): Promise<void> {
+  private async endHandOver(errorText: string): Promise<void> {
     const { settings, stream, role } = this.parts;
     if (stream.failover !== FAILOVER.handingOver) return;
-    if (problem !== '') {
+    if (errorText !== '') {
       settings.change(() => new Map([['replicaof', '']]));
       await role.follow();
     }
-    this.end(problem);
+    this.end(errorText);
   }
 
   /** FAILOVER ABORT. */
@@ -97,9 +97,9 @@ export class Failover {
     else if (this.order !== null) this.end('aborted by FAILOVER ABORT');
   }
 
-  private end(problem: string): void {
+  private end(errorText: string): void {
     const { stream, clientPause, log } = this.parts;
-    log.line('notice', problem === '' ? 'FAILOVER has succeeded' : `FAILOVER has failed: ${problem}`);
+    log.line('notice', errorText === '' ? 'FAILOVER has succeeded' : `FAILOVER has failed: ${errorText}`);
     this.order = null;
     stream.failover = FAILOVER.none;
     clientPause.release(this);

@@ -84,14 +84,14 @@ export class FullSync {
     const { host, saves, log } = this.parts;
     log.line('notice', `Starting BGSAVE for SYNC with target: ${this.isDiskless ? 'replicas sockets' : 'disk'}`);
     saves[SAVE.begunMs] = host.clock.monotonicMs();
-    const problem = await this.transfer().catch((error: Error) => {
+    const errorText = await this.transfer().catch((error: Error) => {
       if ('syscall' in error) return error.message;
       throw error;
     });
     saves[SAVE.begunMs] = 0;
-    if (problem === '') return;
-    log.line('warning', `The snapshot for replicas is not complete: ${problem}`);
-    for (const replica of this.replicas) this.send(replica, { kind: 'failed', problem });
+    if (errorText === '') return;
+    log.line('warning', `The snapshot for replicas is not complete: ${errorText}`);
+    for (const replica of this.replicas) this.send(replica, { kind: 'failed', errorText });
   }
 
   /** Returns the problem, or ''. */
@@ -120,15 +120,15 @@ export class FullSync {
 
   private async throughFile(cut: Cut, shards: number[]): Promise<string> {
     const { settings, files } = this.parts;
-    const folder = settings.path('dir');
-    const { problem, fileBytes } = await this.write(cut, {
+    const directory = settings.path('dir');
+    const { errorText, fileBytes } = await this.write(cut, {
       shards,
-      folder,
+      directory,
       workingName: WORKING_NAME,
       finalName: FILE_NAME,
     });
-    if (problem !== '') return problem;
-    const path = `${folder}/${FILE_NAME}`;
+    if (errorText !== '') return errorText;
+    const path = `${directory}/${FILE_NAME}`;
     try {
       for (const one of this.replicas)
         this.send(one, { kind: 'file', fd: files.open(path, OPEN.read), bytes: fileBytes });
@@ -146,14 +146,14 @@ export class FullSync {
     const workers = [...new Set(replicas.map(({ worker }) => worker))];
     const dropsSlowReaders = settings.number('repl-lag-limit') === 0;
     const timesFull = access.snapshotMemory.timesFull();
-    const { problem } = await this.write(cut, { shards, pipe, workers, dropsSlowReaders });
+    const { errorText } = await this.write(cut, { shards, pipe, workers, dropsSlowReaders });
     const readers = new BroadcastPipe(pipe);
     const up = replicas.filter((_, reader) => !readers.isGone(reader)).length;
     this.wasTooSlow = up < replicas.length && access.snapshotMemory.timesFull() > timesFull;
     if (up === 0) log.line('notice', 'Diskless rdb transfer, last replica dropped');
-    else if (problem === '')
+    else if (errorText === '')
       log.line('notice', `Diskless rdb transfer, done reading from pipe, ${up} replicas still up`);
-    return problem;
+    return errorText;
   }
 
   private write(cut: Cut, target: SaveFile | SavePipe): Promise<SaveResult> {

@@ -4,8 +4,8 @@ import type { ReplicaTable } from '../../../storage/backlog/replica-table.ts';
 
 export function hasFewReplicas(settings: SettingsStore, replicas: ReplicaTable, nowMs: number): boolean {
   const wanted = settings.number('min-replicas-to-write');
-  const mostLagSeconds = settings.number('min-replicas-max-lag');
+  const maxLagSeconds = settings.number('min-replicas-max-lag');
   // replicas get their writes from the master
-  if (wanted === 0 || mostLagSeconds === 0 || settings.text('replicaof') !== '') return false;
-  return replicas.countGood(mostLagSeconds, nowMs) < wanted;
+  if (wanted === 0 || maxLagSeconds === 0 || settings.text('replicaof') !== '') return false;
+  return replicas.countGood(maxLagSeconds, nowMs) < wanted;
 }

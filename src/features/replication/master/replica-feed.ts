@@ -15,7 +15,7 @@ import { COUNTER } from '../../../engine/stats/server-counters.ts';
 import type { Host } from '../../../env/host.ts';
 import { type ConnectionLimits, OUTPUT_CLASS } from '../../../server/net/connection-limits.ts';
 import type { WorkerControl } from '../../../server/worker/worker-control.ts';
-import type { ReplicaOptions, SyncWish } from '../../../storage/backlog/replica-options.ts';
+import type { ReplicaOptions, SyncRequest } from '../../../storage/backlog/replica-options.ts';
 import { REPLICA_STATE } from '../../../storage/backlog/replica-table.ts';
 import type { ReplicaFeedLink } from '../replica-client.ts';
 import type { SyncStep } from '../sync-messages.ts';
@@ -71,16 +71,16 @@ export class ReplicaFeed implements ReplicaFeedLink {
   }
 
   /** False: the backlog does not have the place where the replica wants to continue. */
-  resume(wish: SyncWish): boolean {
+  resume(request: SyncRequest): boolean {
     const { log, control } = this.parts;
     const { place, options, name } = this.replica;
     // read first: if they change meanwhile, the replica is disconnected
     const { historyName, id } = log;
-    if (!log.resume(place, wish.id, wish.position)) return false;
+    if (!log.resume(place, request.id, request.position)) return false;
     this.historyName = historyName;
     this.lines = options.takesNewId ? `+CONTINUE ${id}\r\n` : '+CONTINUE\r\n';
     this.phase = 'stream';
-    control.log(`Partial resynchronization request from ${name} accepted, from offset ${wish.position + 1}`);
+    control.log(`Partial resynchronization request from ${name} accepted, from offset ${request.position + 1}`);
     control.send({ kind: 'replicas-changed' });
     // not now: replies to its earlier commands leave first
     this.continueSoon();
@@ -198,7 +198,7 @@ export class ReplicaFeed implements ReplicaFeedLink {
   private check(peer: Peer): void {
     if (this.isOfOldHistory()) this.drop('the stream has a new id');
     else if (this.parts.log.isStopped) this.drop('this server cannot apply the data of its own master');
-    else if (this.snapshot !== null && this.snapshot.problem !== '') this.drop(this.snapshot.problem);
+    else if (this.snapshot !== null && this.snapshot.errorText !== '') this.drop(this.snapshot.errorText);
     else if (this.phase !== 'stream' || peer.unsentBytes > 0) this.checkLag();
     else this.behindSinceMs = 0;
   }

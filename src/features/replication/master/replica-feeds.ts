@@ -5,7 +5,7 @@ import type { Session } from '../../../engine/api/session.ts';
 import { CLIENT_FLAG } from '../../../engine/stats/client-records.ts';
 import { COUNTER } from '../../../engine/stats/server-counters.ts';
 import type { Files } from '../../../env/files.ts';
-import type { ReplicaOptions, SyncWish } from '../../../storage/backlog/replica-options.ts';
+import type { ReplicaOptions, SyncRequest } from '../../../storage/backlog/replica-options.ts';
 import { replicaClient } from '../replica-client.ts';
 import type { SyncStep } from '../sync-messages.ts';
 import { ReplicaFeed, type ReplicaFeedParts } from './replica-feed.ts';
@@ -28,15 +28,15 @@ export class ReplicaFeeds {
     this.parts = parts;
   }
 
-  /** Makes the client a replica. `wish` is null if it has sent SYNC. Returns false if there are too many replicas. */
-  begin(session: Session, options: ReplicaOptions, wish: SyncWish | null): boolean {
+  /** Makes the client a replica. `request` is null if it has sent SYNC. Returns false if there are too many replicas. */
+  begin(session: Session, options: ReplicaOptions, request: SyncRequest | null): boolean {
     const { log, worker, control, counters } = this.parts;
     const ip = options.ip || session.addr.slice(0, session.addr.lastIndexOf(':')).replace(/^\[|\]$/g, '');
     const place = log.addReplica(session.id, ip, options.port, session.nowMs);
     if (place < 0) return false;
     const name = `${ip}:${options.port}`;
     const onEnd = (): void => this.forget(session, place, name);
-    const feed = new ReplicaFeed(this.parts, { session, place, name, options, usesPsync: wish !== null, onEnd });
+    const feed = new ReplicaFeed(this.parts, { session, place, name, options, usesPsync: request !== null, onEnd });
     this.feeds.set(session.id, feed);
     replicaClient(session).feed = feed;
     session.isReplica = true;
@@ -44,15 +44,15 @@ export class ReplicaFeeds {
     session.server.clients.setFlag(session.record, CLIENT_FLAG.replica, true);
     log.countFeeder(worker, 1);
     control.log(`Replica ${name} asks for synchronization`);
-    if (wish !== null && !options.isRdbOnly && feed.resume(wish)) {
+    if (request !== null && !options.isRdbOnly && feed.resume(request)) {
       counters[COUNTER.partialSyncs]++;
       return true;
     }
     counters[COUNTER.fullSyncs]++;
-    if (wish !== null && wish.id !== NO_HISTORY) {
+    if (request !== null && request.id !== NO_HISTORY) {
       counters[COUNTER.refusedPartialSyncs]++;
       control.log(
-        `Partial resynchronization not accepted: the backlog does not have ${wish.id.slice(0, 40)}:${wish.position}`,
+        `Partial resynchronization not accepted: the backlog does not have ${request.id.slice(0, 40)}:${request.position}`,
       );
     }
     control.send({ kind: 'full-sync', replica: { place, client: session.id, worker, options } });
@@ -74,7 +74,7 @@ export class ReplicaFeeds {
   takeStep(client: number, step: SyncStep): void {
     const feed = this.feeds.get(client);
     if (step.kind === 'cut') return feed?.announceSnapshot(step);
-    if (step.kind === 'failed') return feed?.drop(`its snapshot is not complete: ${step.problem}`);
+    if (step.kind === 'failed') return feed?.drop(`its snapshot is not complete: ${step.errorText}`);
     const source =
       step.kind === 'file'
         ? new FileSource(this.parts.files, step.fd, step.bytes)

@@ -5,7 +5,7 @@ import type { Log } from '../../../engine/stats/log.ts';
 import type { Host } from '../../../env/host.ts';
 import { pause } from '../../../env/pauses.ts';
 import type { ClientPause } from '../../../server/main/pause-switch.ts';
-import type { ReplicaFigures } from '../../../storage/backlog/replica-table.ts';
+import type { ReplicaStats } from '../../../storage/backlog/replica-table.ts';
 import type { StreamLog } from '../../../storage/backlog/stream-log.ts';
 
 const POLL_MS = 2;
@@ -55,11 +55,11 @@ export class ShutdownWait {
     return true;
   }
 
-  private online(): ReplicaFigures[] {
+  private online(): ReplicaStats[] {
     return this.parts.stream.replicas.all().filter(({ isOnline }) => isOnline);
   }
 
-  private lagging(offset: number): ReplicaFigures[] {
+  private lagging(offset: number): ReplicaStats[] {
     return this.online().filter(({ acked }) => acked < offset);
   }
 

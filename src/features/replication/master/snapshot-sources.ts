@@ -11,7 +11,7 @@ export interface SnapshotSource {
   readonly endsWithMark: boolean;
   readonly isComplete: boolean;
   /** Why the rest will not come, or ''. */
-  readonly problem: string;
+  readonly errorText: string;
   /** Copies the next bytes into `to`. Returns how many; 0: there are none now. */
   read(to: Buffer): number;
   close(): void;
@@ -20,7 +20,7 @@ export interface SnapshotSource {
 export class FileSource implements SnapshotSource {
   readonly header: string;
   readonly endsWithMark = false;
-  problem = '';
+  errorText = '';
   private readonly files: Files;
   private readonly fd: number;
   private readonly bytes: number;
@@ -40,11 +40,11 @@ export class FileSource implements SnapshotSource {
   read(to: Buffer): number {
     try {
       const bytes = this.files.readAt(this.fd, to, 0, to.length, this.position);
-      if (bytes === 0) this.problem = 'the file of its snapshot is too short';
+      if (bytes === 0) this.errorText = 'the file of its snapshot is too short';
       this.position += bytes;
       return bytes;
     } catch (error) {
-      this.problem = `its snapshot cannot be read: ${(error as Error).message}`;
+      this.errorText = `its snapshot cannot be read: ${(error as Error).message}`;
       return 0;
     }
   }
@@ -67,7 +67,7 @@ export class PipeSource implements SnapshotSource {
     this.reader = reader;
   }
 
-  get problem(): string {
+  get errorText(): string {
     return this.pipe.isGone(this.reader)
       ? 'it reads its snapshot so slowly that writes would wait (snapshot-memory)'
       : '';

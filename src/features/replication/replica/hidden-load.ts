@@ -16,7 +16,7 @@ export async function loadHidden(acceptor: Acceptor, source: SyncSource): Promis
   // the pipe has a place for each worker that could run
   if (typeof source !== 'string') new BroadcastPipe(source).removeAll(of);
   const outcomes = await Promise.all(Array.from({ length: of }, (_, part) => loadBy(acceptor, source, { part, of })));
-  const failures = outcomes.filter((outcome) => 'problem' in outcome);
+  const failures = outcomes.filter((outcome) => 'errorText' in outcome);
   if (failures.length > 0) return failures.find(({ cause }) => cause !== 'cut') ?? failures[0];
   const parts = outcomes.filter((outcome) => 'loaded' in outcome);
   try {
@@ -28,12 +28,12 @@ export async function loadHidden(acceptor: Acceptor, source: SyncSource): Promis
     const db = missingDatabase(acceptor, loaded.streamDb);
     if (db < 0) return { loaded, libraries: parts[0].libraries };
     return {
-      problem: `the master uses database ${db}, which this server does not have`,
+      errorText: `the master uses database ${db}, which this server does not have`,
       cause: 'unsupported',
     };
   } catch (error) {
     if (!(error instanceof DamageError)) throw error;
-    return { problem: error.message, cause: 'other' };
+    return { errorText: error.message, cause: 'other' };
   }
 }
 
@@ -57,7 +57,7 @@ async function loadBy(acceptor: Acceptor, source: SyncSource, share: LoadShare):
   const done = supervisor.next(worker, 'sync-loaded');
   supervisor.send(worker, { kind: 'load-sync', source, share, sumShare, freesFirst });
   const { outcome } = await done;
-  if ('problem' in outcome && typeof source !== 'string') {
+  if ('errorText' in outcome && typeof source !== 'string') {
     // the others would wait for bytes that have no room in the pipe
     new BroadcastPipe(source).removeAll();
     access.ringWorkers();

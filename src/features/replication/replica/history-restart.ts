@@ -5,7 +5,7 @@ import { SAVE } from '../../../engine/stats/save-state.ts';
 import { ReplyWriter } from '../../../resp/reply-writer.ts';
 import type { Acceptor } from '../../../server/main/acceptor.ts';
 import { placeOf } from '../../../server/persistence/data-directory.ts';
-import { isClaimed } from '../../../server/persistence/folder-claim.ts';
+import { isClaimed } from '../../../server/persistence/directory-claim.ts';
 import { savePlace } from '../../../server/persistence/saved-place.ts';
 import { newHistoryId } from '../../../storage/backlog/history-id.ts';
 import type { StreamLog } from '../../../storage/backlog/stream-log.ts';

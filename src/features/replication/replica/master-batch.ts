@@ -14,14 +14,14 @@ import type { MasterCommandsParts } from './master-commands.ts';
 import type { MasterErrors } from './master-errors.ts';
 
 /** Commands with longer arguments run alone, because they keep the latches longer. */
-const MOST_BYTES = 4096;
+const MAX_BYTES = 4096;
 const MINUS = 45;
 
 function fits(command: Command | null, args: Args): boolean {
   return (
     command?.fitsPipelineBatch === true &&
     args.located !== 0 &&
-    args.ends[args.count - 1] - args.starts[0] <= MOST_BYTES &&
+    args.ends[args.count - 1] - args.starts[0] <= MAX_BYTES &&
     command.arityFits(args.count)
   );
 }

@@ -49,10 +49,10 @@ function introduction(settings: SettingsStore): Words[] {
 
 function* psync(log: StreamLog, notice: (text: string) => void): Handshake {
   const place = log.place();
-  const wish = place === null ? ['?', -1] : [place.id, place.offset + 1];
+  const request = place === null ? ['?', -1] : [place.id, place.offset + 1];
   if (place === null) notice('Partial resynchronization not possible (no cached master)');
-  else notice(`Trying a partial resynchronization (request ${wish.join(':')}).`);
-  const answer = yield [['PSYNC', ...wish, ...(log.failover === FAILOVER.handingOver ? ['FAILOVER'] : [])]];
+  else notice(`Trying a partial resynchronization (request ${request.join(':')}).`);
+  const answer = yield [['PSYNC', ...request, ...(log.failover === FAILOVER.handingOver ? ['FAILOVER'] : [])]];
   const full = /^\+FULLRESYNC (\w{40}) (\d{1,15})$/.exec(answer);
   if (full !== null) return { isFull: true, id: full[1], offset: Number(full[2]) };
   const partial = /^\+CONTINUE(?: (\w{40}))?$/.exec(answer);

@@ -23,7 +23,7 @@ import { SnapshotTargets } from './snapshot-targets.ts';
 
 const RETRY_MS = 1000;
 /** In each second. A master that closes every connection must not keep the replica busy. */
-const MOST_QUICK_RETRIES = 50;
+const MAX_QUICK_RETRIES = 50;
 
 type Phase =
   | { name: 'down' | 'connecting' | 'loading' }
@@ -154,7 +154,7 @@ export class MasterLink {
     control.logAt('warning', `${what}: ${reason}`);
     this.disconnect();
     if (replication.failover === FAILOVER.handingOver && !this.isHandedOver)
-      control.send({ kind: 'handed-over', problem: reason });
+      control.send({ kind: 'handed-over', errorText: reason });
     else this.reconnect(retriesAtOnce);
   }
 
@@ -164,7 +164,7 @@ export class MasterLink {
     this.retry?.close();
     if (backoffMs > 0)
       control.log(`${this.fullSyncs} full syncs have failed. The next attempt is in ${backoffMs / 1000} s`);
-    if (backoffMs === 0 && atOnce && ++this.quickRetries <= MOST_QUICK_RETRIES) this.connect();
+    if (backoffMs === 0 && atOnce && ++this.quickRetries <= MAX_QUICK_RETRIES) this.connect();
     else this.retry = host.after(Math.max(backoffMs, RETRY_MS), () => this.connect());
   }
 
@@ -207,7 +207,7 @@ export class MasterLink {
     const { control, replication } = this.worker;
     if (replication.failover === FAILOVER.handingOver) {
       this.isHandedOver = true;
-      control.send({ kind: 'handed-over', problem: '' });
+      control.send({ kind: 'handed-over', errorText: '' });
     }
     if (start.isFull) {
       control.log(`Full resync from master: ${start.id}:${start.offset}`);
@@ -245,11 +245,11 @@ export class MasterLink {
       this.applyErrors.end('a full sync has succeeded');
       this.fullSyncs = 0;
     } else if (failure.cause === 'unsupported' && this.worker.replication.follows) {
-      this.applyErrors.report(`the snapshot of the master cannot be loaded: ${failure.problem}`);
+      this.applyErrors.report(`the snapshot of the master cannot be loaded: ${failure.errorText}`);
     }
     const retriesAtOnce = failure === null || failure.cause === 'cut' || failure.cause === 'large';
     if (this.socket === null) return this.reconnect(retriesAtOnce);
-    if (failure !== null) return this.fail(failure.problem, retriesAtOnce);
+    if (failure !== null) return this.fail(failure.errorText, retriesAtOnce);
     this.attempt(() => this.goOnline());
     this.continue();
   }

@@ -7,11 +7,11 @@ import { UnparsedInput } from '../../../server/net/unparsed-input.ts';
 import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
 
 /** While the input waits, the system keeps what comes beyond this. */
-const MOST_WAITING_BYTES = 2 ** 20;
+const MAX_WAITING_BYTES = 2 ** 20;
 const READ_BYTES = 256 * 1024;
 /** A larger buffer, which a long command has needed, is not kept. */
-const KEPT_BYTES = 4 * MOST_WAITING_BYTES;
-const MOST_LINE_BYTES = 64 * 1024;
+const KEPT_BYTES = 4 * MAX_WAITING_BYTES;
+const MAX_LINE_BYTES = 64 * 1024;
 const LF = 10;
 const NO_BYTES = Buffer.alloc(0);
 
@@ -80,7 +80,7 @@ export class MasterSocket {
     for (;;) {
       const input = this.unread();
       const end = input.indexOf(LF);
-      if (end < 0 && input.length > MOST_LINE_BYTES) throw new LinkError('a line of the master is too long');
+      if (end < 0 && input.length > MAX_LINE_BYTES) throw new LinkError('a line of the master is too long');
       if (end < 0) return null;
       const line = input.toString('latin1', 0, end).trimEnd();
       this.use(end + 1);
@@ -90,7 +90,7 @@ export class MasterSocket {
 
   /** `needsMore`: the input cannot be used before more of it comes. */
   regulate(needsMore: boolean): void {
-    if (!needsMore && this.bytes > MOST_WAITING_BYTES) this.socket.pause();
+    if (!needsMore && this.bytes > MAX_WAITING_BYTES) this.socket.pause();
     else if (this.socket.isPaused()) this.socket.resume();
   }
 

@@ -46,7 +46,7 @@ export class SnapshotTargets {
 
   private openPipe(load: Load): SnapshotTarget {
     const { access, start } = this.worker;
-    const readers = Math.min(start.shared.mostWorkers, start.shared.shards.length);
+    const readers = Math.min(start.shared.maxWorkers, start.shared.shards.length);
     this.pipe ??= createPipeMemory(readers, PIPE_BYTES);
     const pipe = new BroadcastPipe(this.pipe);
     let unannounced = 0;

@@ -38,7 +38,7 @@ export function* syncLoadSteps(source: SyncSource, given: SyncLoadParts): LoadSt
   } catch (error) {
     const isKnown = error instanceof DamageError || error instanceof NoRoomForFileError;
     if (!isKnown && !(error instanceof Error && 'syscall' in error)) throw error;
-    return { problem: error.message, cause: causeOf(error) };
+    return { errorText: error.message, cause: causeOf(error) };
   }
 }
 

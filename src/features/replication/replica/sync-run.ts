@@ -15,7 +15,7 @@ import { pause } from '../../../env/pauses.ts';
 import type { Acceptor } from '../../../server/main/acceptor.ts';
 import { placeOf } from '../../../server/persistence/data-directory.ts';
 import { lockDataSet, unlockDataSet, WORK } from '../../../server/persistence/data-set-lock.ts';
-import { ELSEWHERE, isClaimed } from '../../../server/persistence/folder-claim.ts';
+import { ELSEWHERE, isClaimed } from '../../../server/persistence/directory-claim.ts';
 import { replayOpenJournals } from '../../../server/persistence/journal-reload.ts';
 import { recountByRules } from '../../../server/persistence/memory-rule-switch.ts';
 import { underAllLatchesSoon } from '../../../server/threads/all-latches.ts';
@@ -30,12 +30,12 @@ import { keepSyncFile, removeSyncFile, replaceJournal } from './sync-files.ts';
 const LOCK_POLL_MS = 2;
 /** Commands wait this long for a small snapshot. Then they get LOADING. */
 const BRIEF_LOAD_MS = 1000;
-const NOT_WANTED: SyncFailure = { problem: 'the server does not follow this master any more', cause: 'other' };
+const NOT_WANTED: SyncFailure = { errorText: 'the server does not follow this master any more', cause: 'other' };
 
 export class SyncRun {
   private readonly acceptor: Acceptor;
   private readonly order: SyncOrder;
-  private patience: Timer | undefined;
+  private timeout: Timer | undefined;
 
   constructor(acceptor: Acceptor, order: SyncOrder) {
     this.acceptor = acceptor;
@@ -68,7 +68,8 @@ export class SyncRun {
   /** From now on REPLICAOF is refused, or waits. Returns why the load cannot begin, or null. */
   private async begin(): Promise<SyncFailure | null> {
     const { settings, access, stream, snapshots, host } = this.acceptor;
-    if (this.hasJournal && !isClaimed(access.process, placeOf(settings))) return { problem: ELSEWHERE, cause: 'other' };
+    if (this.hasJournal && !isClaimed(access.process, placeOf(settings)))
+      return { errorText: ELSEWHERE, cause: 'other' };
     const { keepsOld, id } = this.order;
     const briefBit = this.isSmall ? STATE.briefLoad : 0;
     let begins = false;
@@ -77,7 +78,7 @@ export class SyncRun {
       // as in Redis, clients read the old data only if it is an earlier state of the same history
       if (begins) access.setState(briefBit | (keepsOld && id === stream.id ? STATE.asyncLoading : STATE.loading), true);
     });
-    this.patience = host.after(BRIEF_LOAD_MS, () => this.endBriefLoad());
+    this.timeout = host.after(BRIEF_LOAD_MS, () => this.endBriefLoad());
     // a snapshot of the old data would keep its memory, and could replace the newer file
     if (begins) await snapshots.stop();
     return begins ? null : NOT_WANTED;
@@ -92,7 +93,7 @@ export class SyncRun {
   /** Needs no latch: while the load goes on, its other bit refuses the commands that have waited. */
   private endBriefLoad(): void {
     const { access } = this.acceptor;
-    this.patience?.close();
+    this.timeout?.close();
     access.setState(STATE.briefLoad, false);
     access.ringWorkers();
   }
@@ -119,14 +120,15 @@ export class SyncRun {
     const { acceptor, isWanted } = this;
     const { source, id, offset, keepsOld } = this.order;
     const outcome = await loadHidden(acceptor, source);
-    if ('problem' in outcome) {
-      acceptor.log.line('warning', `Internal error in RDB reading: ${outcome.problem}`);
+    if ('errorText' in outcome) {
+      acceptor.log.line('warning', `Internal error in RDB reading: ${outcome.errorText}`);
       return outcome;
     }
     if (keepsOld && !isWanted()) return NOT_WANTED;
     const { loaded, libraries } = outcome;
     const journals = this.hasJournal ? await replaceJournal(acceptor, libraries, isWanted) : [];
-    if (typeof journals === 'string') return { problem: `the journal cannot be written: ${journals}`, cause: 'other' };
+    if (typeof journals === 'string')
+      return { errorText: `the journal cannot be written: ${journals}`, cause: 'other' };
     await this.swap({ place: { id, offset, db: loaded.streamDb }, libraries, journals });
     const saves = new Float64Array(acceptor.memory.saves);
     saves[SAVE.loadedKeys] = loaded.keys;

@@ -1,9 +1,9 @@
 /** Streams as a DataType. */
 import type { BlockView } from '../../../../native-free-shm/block-view.ts';
-import { MAX_ID, ZERO_ID } from '../../../commands/streams/stream-arguments.ts';
 import type { ElementReader } from '../../types/element-reader.ts';
 import type { RdbReader } from '../../types/rdb-reader.ts';
 import type { RdbWriter } from '../../types/rdb-writer.ts';
+import { MAX_ID, ZERO_ID } from '../../types/stream-id.ts';
 import { Streams } from '../../types/stream-value.ts';
 import type { DataType, RdbAudience, StructureWriter, ValueSink } from '../data-type.ts';
 import { TYPE_STREAM } from '../entry.ts';

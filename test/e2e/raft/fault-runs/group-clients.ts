@@ -17,7 +17,7 @@ const LINEARIZABLE = ['LOG', 'INDEX', 'LEASE'];
 /** A machine with this many open requests gets further ones slowly. They must go on: a stale read is sent after another leader's write. */
 const CROWD = 16;
 const CROWDED_PAUSE_MS = 100;
-const MOST_OPEN = 60;
+const MAX_OPEN = 60;
 
 /** Throws at an error that no client should get. */
 export function outcomeOf(reply: Reply): Outcome {
@@ -54,7 +54,7 @@ export class GroupClients {
 
   private get usable(): Pool[] {
     const nowMs = performance.now();
-    const hasRoom = ({ open, nextMs }: Pool) => open < CROWD || (open < MOST_OPEN && nowMs >= nextMs);
+    const hasRoom = ({ open, nextMs }: Pool) => open < CROWD || (open < MAX_OPEN && nowMs >= nextMs);
     return this.pools.filter((pool) => pool.machine.isUp && hasRoom(pool));
   }
 

@@ -65,7 +65,7 @@ async function failDisk({ victim }: Scene): Promise<Repair> {
 
 async function fillDisk({ victim }: Scene): Promise<Repair> {
   victim.isTaken = true;
-  const filler = `${victim.disk.folder}/filler`;
+  const filler = `${victim.disk.directory}/filler`;
   // it fails, and keeps all blocks that it got
   spawnSync('fallocate', ['--length', `${DISK_MEGABYTES}M`, filler]);
   return async () => rmSync(filler);

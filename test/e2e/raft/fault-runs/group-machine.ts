@@ -6,7 +6,7 @@ import { planted } from '../../../support/planted-server.ts';
 import { type Reply, ReplyError } from '../../../support/reply-reader.ts';
 import { type Command, RespClient } from '../../../support/resp-client.ts';
 import { type Options, ServerProcess } from '../../../support/server-process.ts';
-import { PATIENCE_MS } from '../../../support/wait-until.ts';
+import { TIMEOUT_MS } from '../../../support/wait-until.ts';
 import { LoopDisk } from '../../crash/loop-disk.ts';
 import type { RunPlan } from './run-plan.ts';
 import { addressOf, type SwitchedNetwork } from './switched-network.ts';
@@ -20,7 +20,7 @@ export class GroupMachine {
   isMember = false;
   /** A fault has its process or its disk. */
   isTaken = false;
-  private readonly folder = `${this.disk.folder}/data`;
+  private readonly directory = `${this.disk.directory}/data`;
   private readonly network: SwitchedNetwork;
   private readonly plan: RunPlan;
   private readonly processes: ServerProcess[] = [];
@@ -34,10 +34,10 @@ export class GroupMachine {
     this.plan = plan;
   }
 
-  /** Starts on an empty folder. Without `member` it makes the group. */
+  /** Starts on an empty directory. Without `member` it makes the group. */
   join(member?: GroupMachine): Promise<void> {
-    rmSync(this.folder, { recursive: true, force: true });
-    mkdirSync(this.folder);
+    rmSync(this.directory, { recursive: true, force: true });
+    mkdirSync(this.directory);
     this.role = member ? { 'raft-join': `${addressOf(member.host)}:${PORT}` } : { raft: 'yes' };
     this.isMember = true;
     return this.start();
@@ -57,7 +57,13 @@ export class GroupMachine {
       ...this.role,
     };
     const inNamespace = { ...command, program: 'nsenter', args };
-    this.current = await ServerProcess.spawn({ command: inNamespace, env, options, folder: this.folder, port: PORT });
+    this.current = await ServerProcess.spawn({
+      command: inNamespace,
+      env,
+      options,
+      directory: this.directory,
+      port: PORT,
+    });
     this.processes.push(this.current);
   }
 
@@ -86,7 +92,7 @@ export class GroupMachine {
 
   /** Null: nothing listens. */
   async connect(): Promise<RespClient | null> {
-    const socket = net.connect({ host: addressOf(this.host), port: PORT, timeout: 2 * PATIENCE_MS });
+    const socket = net.connect({ host: addressOf(this.host), port: PORT, timeout: 2 * TIMEOUT_MS });
     socket.on('timeout', () => socket.destroy(new Error('silent')));
     return once(socket, 'connect').then(
       () => RespClient.speak(socket),

@@ -4,7 +4,7 @@ import type { Roll } from '../../checkers/list-append-clients.ts';
 
 const ACTIVE = 3;
 const USES = 40;
-const MOST_UNDECIDED = 6;
+const MAX_UNDECIDED = 6;
 
 export interface KeySet {
   /** The part of the slots that has all its keys. No split divides it. */
@@ -31,8 +31,7 @@ export class KeySets {
   next(): KeySet {
     const place = this.roll(ACTIVE);
     let set = this.active[place];
-    if (set === undefined || set.uses >= USES || set.undecided >= MOST_UNDECIDED)
-      set = this.active[place] = this.make();
+    if (set === undefined || set.uses >= USES || set.undecided >= MAX_UNDECIDED) set = this.active[place] = this.make();
     set.uses++;
     return set;
   }

@@ -1,5 +1,5 @@
 /** The machines of a run, and conditions on all of them. */
-import { PATIENCE_MS, waitUntil } from '../../../support/wait-until.ts';
+import { TIMEOUT_MS, waitUntil } from '../../../support/wait-until.ts';
 import { GroupMachine } from './group-machine.ts';
 import type { RunPlan } from './run-plan.ts';
 import { SwitchedNetwork } from './switched-network.ts';
@@ -46,7 +46,7 @@ export class MachineGroup {
       if (this.failure) throw this.failure;
       return condition();
     };
-    return waitUntil(what, look, PATIENCE_MS, POLL_MS);
+    return waitUntil(what, look, TIMEOUT_MS, POLL_MS);
   }
 
   private views(): Promise<Record<string, string>[][]> {

@@ -3,13 +3,13 @@ import { pauseFor } from '../../../support/wait-until.ts';
 import { FAULTS, MEMBERSHIP, SPLIT } from './group-faults.ts';
 import { MachineGroup } from './machine-group.ts';
 import { PacedLoad } from './paced-load.ts';
-import { LEAST_RATE, type RunResult } from './run-in-namespace.ts';
+import { MIN_RATE, type RunResult } from './run-in-namespace.ts';
 import { diceFor, pick, type RunPlan } from './run-plan.ts';
 import type { Repair } from './switched-network.ts';
 
 /** The group must serve this many operations at the start, and after each repair. */
 const PROGRESS = 150;
-const MOST_EXTRA_SECONDS = 600;
+const MAX_EXTRA_SECONDS = 600;
 /** Lines in the servers' logs which show that the faults have reached these paths. */
 const EFFECTS = {
   'snapshots installed': /installed the leader/g,
@@ -66,12 +66,12 @@ async function untilWorking(load: PacedLoad): Promise<void> {
 async function run(load: PacedLoad): Promise<RunResult> {
   const startMs = performance.now();
   const elapsed = () => (performance.now() - startMs) / 1000;
-  const hasTime = () => elapsed() >= plan.seconds && load.answered >= LEAST_RATE * plan.seconds;
+  const hasTime = () => elapsed() >= plan.seconds && load.answered >= MIN_RATE * plan.seconds;
   // a planted fault can keep the others from winning an election
   const hasNewLeader = () => group.leaderChanges > 0 || plan.plants !== undefined;
   const isEnough = () => hasTime() && faults.length >= plan.faults && hasNewLeader();
   await untilWorking(load);
-  while (!isEnough() && elapsed() < plan.seconds + MOST_EXTRA_SECONDS) await episode(load);
+  while (!isEnough() && elapsed() < plan.seconds + MAX_EXTRA_SECONDS) await episode(load);
   const totals = { seconds: elapsed(), operations: load.answered, faults, leaderChanges: group.leaderChanges };
   await group.untilAllVote();
   await load.finish();

@@ -7,7 +7,7 @@ import type { RunPlan } from './run-plan.ts';
 import { canMakeBridges } from './switched-network.ts';
 
 /** Operations a second. */
-export const LEAST_RATE = 100;
+export const MIN_RATE = 100;
 
 export interface PassedRun {
   readonly seconds: number;
@@ -33,5 +33,5 @@ export async function runInNamespace(plan: RunPlan): Promise<RunResult> {
 
 /** A run with less than this proves too little. */
 export function isValid({ operations, seconds, faults, leaderChanges }: PassedRun): boolean {
-  return operations >= LEAST_RATE * seconds && faults.length >= 10 && leaderChanges >= 1;
+  return operations >= MIN_RATE * seconds && faults.length >= 10 && leaderChanges >= 1;
 }

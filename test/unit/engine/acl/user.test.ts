@@ -50,9 +50,9 @@ test.each([
 });
 
 test('errors do not show passwords', () => {
-  const problem = new User('u', 1, catalog, false).apply(['<secret'], false);
-  expect(problem?.rule).toBe('<(redacted)');
-  expect(problem?.message).toMatch(/^The password you are trying to remove/);
+  const errorText = new User('u', 1, catalog, false).apply(['<secret'], false);
+  expect(errorText?.rule).toBe('<(redacted)');
+  expect(errorText?.message).toMatch(/^The password you are trying to remove/);
 });
 
 test('a parenthesis that stays open is named', () => {

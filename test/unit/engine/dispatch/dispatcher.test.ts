@@ -54,11 +54,11 @@ describe('the turn', () => {
 });
 
 describe('between workers', () => {
-  const MOST = 100_000;
-  const long = 'x'.repeat(MOST + 1);
+  const MAX = 100_000;
+  const long = 'x'.repeat(MAX + 1);
 
   function busyRig(): { rig: WorkerRig; worker: RigWorker; client: RigClient } {
-    const rig = new WorkerRig({ workers: 2, shards: 2, maxMessageBytes: MOST });
+    const rig = new WorkerRig({ workers: 2, shards: 2, maxMessageBytes: MAX });
     const worker = rig.workers[1];
     return { rig, worker, client: worker.connect() };
   }

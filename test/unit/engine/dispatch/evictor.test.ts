@@ -210,7 +210,7 @@ describe('eviction of much memory does not delay other commands', () => {
 
   test('a latch is released after some hundred blocks', () => {
     const server = withTooMuch();
-    let [freed, most, all] = [0, 0, 0];
+    let [freed, greatest, all] = [0, 0, 0];
     observe(
       server,
       () => {
@@ -218,14 +218,14 @@ describe('eviction of much memory does not delay other commands', () => {
         all++;
       },
       () => {
-        most = Math.max(most, freed);
+        greatest = Math.max(greatest, freed);
         freed = 0;
       },
     );
     server.run('CONFIG', 'SET', 'maxmemory-eviction-tenacity', 100);
     server.run('SET', 'new', 'x');
     expect(all).toBeGreaterThan(50_000);
-    expect(most).toBeLessThan(500);
+    expect(greatest).toBeLessThan(500);
   });
 
   test('commands that take no memory do not wait for it', () => {

@@ -11,7 +11,7 @@ import { InProcess } from '../../commands/in-process.ts';
 const MEMBERS = 24_000;
 const ARGUMENTS = 2000;
 /** What a command or one step of 32 may give back; a member has a block of its own, or shares one with hundreds. */
-const MOST_BLOCKS = 200;
+const MAX_BLOCKS = 200;
 const STEP_BUDGET = 32;
 
 type Words = (string | number)[];
@@ -67,14 +67,14 @@ function given(server: InProcess, act: () => void): number {
 /** Frees what waits to be freed, as upkeep does; the most blocks of one step. */
 function freeInSteps(server: InProcess): number {
   const [ks] = server.access.spaces;
-  let most = 0;
+  let max = 0;
   for (let more = true; more; ) {
     const blocks = given(server, () => {
       more = ks.freeDropped(STEP_BUDGET);
     });
-    most = Math.max(most, blocks);
+    max = Math.max(max, blocks);
   }
-  return most;
+  return max;
 }
 
 /** ShardMaintenance whose ticks are one slice each. */
@@ -106,7 +106,7 @@ describe.each(Object.keys(BUILDERS))('a huge %s', (name) => {
   const build = (): number => {
     BUILDERS[name](server);
     const blocks = arenaOf(server).liveBlocks() - empty;
-    expect(blocks, 'there is something to free').toBeGreaterThan(MOST_BLOCKS);
+    expect(blocks, 'there is something to free').toBeGreaterThan(MAX_BLOCKS);
     return blocks;
   };
 
@@ -119,9 +119,9 @@ describe.each(Object.keys(BUILDERS))('a huge %s', (name) => {
   ])('is dropped by %s, and freed in small steps', (_, words) => {
     server.run('SET', 'other', 'x');
     const blocks = build();
-    expect(given(server, () => server.run(...words))).toBeLessThan(MOST_BLOCKS);
+    expect(given(server, () => server.run(...words))).toBeLessThan(MAX_BLOCKS);
     expect(arenaOf(server).liveBlocks() - empty).toBeGreaterThan(blocks / 2);
-    expect(freeInSteps(server)).toBeLessThan(MOST_BLOCKS);
+    expect(freeInSteps(server)).toBeLessThan(MAX_BLOCKS);
     server.run('FLUSHALL');
     freeInSteps(server);
     expect(arenaOf(server).liveBlocks()).toBeLessThanOrEqual(empty);
@@ -137,7 +137,7 @@ describe.each(Object.keys(BUILDERS))('a huge %s', (name) => {
       const blocks = given(server, () => {
         more = maintenance.tick(server.nowMs);
       });
-      expect(blocks).toBeLessThan(MOST_BLOCKS);
+      expect(blocks).toBeLessThan(MAX_BLOCKS);
     }
     expect(slices).toBeGreaterThan(3);
     expect(spaces[0].count(0)).toBe(0);
@@ -152,5 +152,5 @@ test('a full shard frees a huge value in small steps, too', () => {
   while (arenaOf(server).reserve(4096)) arenaOf(server).allocate(4096);
   // a page must become free first
   expect(given(server, () => server.run('UNLINK', 'huge'))).toBeLessThan(blocks / 10);
-  expect(freeInSteps(server)).toBeLessThan(MOST_BLOCKS);
+  expect(freeInSteps(server)).toBeLessThan(MAX_BLOCKS);
 });

@@ -128,19 +128,19 @@ test('what is freed in steps is counted, while it waits and when it has gone', (
   );
   const { worker, rig, maintenance } = it;
   const client = worker.connect();
-  const figures = (): number[][] =>
+  const stats = (): number[][] =>
     worker.access.spaces.map(({ values }) => [values.objectsPending, values.objectsFreed]);
   const members = Array.from({ length: 1000 }, (_, i) => `member ${i}`);
   worker.send(client, 'SADD', rig.keyOf(1, 0), ...members);
   worker.send(client, 'SADD', rig.keyOf(1, 1), 'small');
   worker.send(client, 'UNLINK', rig.keyOf(1, 0));
   worker.send(client, 'UNLINK', rig.keyOf(1, 1));
-  expect(figures()[1]).toEqual([1, 0]);
+  expect(stats()[1]).toEqual([1, 0]);
   worker.send(client, 'FLUSHALL', 'ASYNC');
-  const keys = figures().map(([pending]) => pending);
+  const keys = stats().map(([pending]) => pending);
   expect(keys[0]).toBe(KEYS);
   maintenance.tick(rig.nowMs);
-  expect(figures()).toEqual(keys.map((count) => [0, count]));
+  expect(stats()).toEqual(keys.map((count) => [0, count]));
 });
 
 test('the average time that keys have to live is estimated', () => {

@@ -4,7 +4,7 @@
  */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { MOST_NAMED_KEYS } from '../../../../src/engine/api/key-changes.ts';
+import { MAX_NAMED_KEYS } from '../../../../src/engine/api/key-changes.ts';
 import { ShardMaintenance } from '../../../../src/engine/dispatch/shard-maintenance.ts';
 import { OPEN } from '../../../../src/env/files.ts';
 import { Args } from '../../../../src/resp/args.ts';
@@ -142,7 +142,7 @@ test('expiry changes only its key, whether maintenance or a read removes it', ()
   expect([kept, read, unread].map((key) => world.send('GET', key))).toEqual([written, removed, [head, 0]]);
 });
 
-test.each([MOST_NAMED_KEYS, MOST_NAMED_KEYS + 2])('a command that changes %i keys of a shard', (count) => {
+test.each([MAX_NAMED_KEYS, MAX_NAMED_KEYS + 2])('a command that changes %i keys of a shard', (count) => {
   const world = new World();
   const keys = Array.from({ length: count }, (_, n) => `{t}${n}`);
   const written = world.send('MSET', ...keys.flatMap((key) => [key, 'v']));

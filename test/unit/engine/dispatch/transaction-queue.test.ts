@@ -53,10 +53,8 @@ test('commands of all lengths come back as they were, the frames of regular ones
     const commands: string[][] = [];
     let bytes = 0;
     for (let i = roll(60); i >= 0; i--) {
-      const most = [8, 300, 5000, round === 0 ? 400_000 : 20_000][roll(4)];
-      const words = Array.from({ length: 1 + roll(8) }, () =>
-        String.fromCharCode(97 + roll(26)).repeat(1 + roll(most)),
-      );
+      const max = [8, 300, 5000, round === 0 ? 400_000 : 20_000][roll(4)];
+      const words = Array.from({ length: 1 + roll(8) }, () => String.fromCharCode(97 + roll(26)).repeat(1 + roll(max)));
       // inline requests have no frame, and are short
       const isInline = words.join(' ').length < 200 && roll(3) === 0;
       const text = isInline ? `${words.join('  ')}\r\n` : frame(words);

@@ -78,7 +78,7 @@ test('a library of a file is kept even if its first line is wrong, and a full st
 
 test('a script that asks for INFO after a new library has come can still be stopped', () => {
   const call: ScriptHost['call'] = (_, reply) => {
-    reply.integer(thread.runtime.figures().libraries);
+    reply.integer(thread.runtime.stats().libraries);
     return true;
   };
   const thread: Thread = new Thread(createScriptStore(2 ** 20), 1, { call, runsOn: () => false });

@@ -81,7 +81,7 @@ const streamCommand: fc.Arbitrary<string[]> = fc.oneof(
   fc.tuple(key, references, id).map(([k, how, at]) => ['XDELEX', k, how, 'IDS', '1', at]),
   fc.tuple(key, references, id).map(([k, how, at]) => ['XACKDEL', k, 'g', how, 'IDS', '1', at]),
   fc.tuple(key, consumer, number).map(([k, who, n]) => ['XADD', k, 'IDMP', who, n, '*', 'f', 'v']),
-  fc.tuple(key, fc.constantFrom('1', '2')).map(([k, most]) => ['XCFGSET', k, 'IDMP-MAXSIZE', most]),
+  fc.tuple(key, fc.constantFrom('1', '2')).map(([k, greatest]) => ['XCFGSET', k, 'IDMP-MAXSIZE', greatest]),
 );
 
 /** A script that runs commands, and then one of another shard. */

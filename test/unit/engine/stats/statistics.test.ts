@@ -15,12 +15,12 @@ describe('command statistics', () => {
     a.called(1, 0, true);
     b.called(1, 30, false);
     b.rejected(2);
-    expect(a.figures(1)).toEqual({ calls: 3, micros: 60, rejected: 0, failed: 1 });
-    expect(a.figures(2)).toEqual({ calls: 0, micros: 0, rejected: 1, failed: 0 });
+    expect(a.stats(1)).toEqual({ calls: 3, micros: 60, rejected: 0, failed: 1 });
+    expect(a.stats(2)).toEqual({ calls: 0, micros: 0, rejected: 1, failed: 0 });
     a.reset();
     a.called(1, 0, false);
-    expect(b.figures(1)).toEqual({ calls: 1, micros: 0, rejected: 0, failed: 0 });
-    expect(b.figures(2)).toEqual({ calls: 0, micros: 0, rejected: 0, failed: 0 });
+    expect(b.stats(1)).toEqual({ calls: 1, micros: 0, rejected: 0, failed: 0 });
+    expect(b.stats(2)).toEqual({ calls: 0, micros: 0, rejected: 0, failed: 0 });
     expect(() => new CommandStats(memory, 2)).toThrow('thread 2');
   });
 });
@@ -34,7 +34,7 @@ describe('error statistics', () => {
     b.count(text, 1, text.length);
     b.countCode('ERR');
     b.count(Buffer.from('NOAUTH', 'latin1'), 0, 6);
-    expect(a.figures()).toEqual([
+    expect(a.stats()).toEqual([
       { code: 'WRONGTYPE', count: 2 },
       { code: 'ERR', count: 1 },
       { code: 'NOAUTH', count: 1 },
@@ -42,7 +42,7 @@ describe('error statistics', () => {
     expect(a.total()).toBe(4);
     a.reset();
     b.countCode('ERR');
-    expect(a.figures()).toEqual([{ code: 'ERR', count: 1 }]);
+    expect(a.stats()).toEqual([{ code: 'ERR', count: 1 }]);
     expect(a.total()).toBe(1);
   });
 
@@ -51,8 +51,8 @@ describe('error statistics', () => {
     for (let i = 0; i < 500; i++) stats.countCode(`CODE${i}`);
     stats.countCode('CODE7');
     stats.countCode('x'.repeat(500));
-    expect(stats.figures()).toHaveLength(127);
-    expect(stats.figures()[7]).toEqual({ code: 'CODE7', count: 2 });
+    expect(stats.stats()).toHaveLength(127);
+    expect(stats.stats()[7]).toEqual({ code: 'CODE7', count: 2 });
     expect(stats.total()).toBe(502);
   });
 
@@ -66,7 +66,7 @@ describe('error statistics', () => {
           threads[thread].countCode(code);
           model.set(code, (model.get(code) ?? 0) + 1);
         }
-        expect(new Map(threads[0].figures().map(({ code, count }) => [code, count]))).toEqual(model);
+        expect(new Map(threads[0].stats().map(({ code, count }) => [code, count]))).toEqual(model);
       }),
     );
   });

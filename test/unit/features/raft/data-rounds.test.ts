@@ -1,6 +1,6 @@
 import { describe, expect, test, vi } from 'vitest';
 import { QuorumWaits } from '../../../../src/features/raft/data/quorum-waits.ts';
-import { MOST_AHEAD_MS } from '../../../../src/features/raft/data/round-applier.ts';
+import { MAX_AHEAD_MS } from '../../../../src/features/raft/data/round-applier.ts';
 import { BadRoundError, partsOfRound } from '../../../../src/features/raft/data-round.ts';
 import { raftClient } from '../../../../src/features/raft/raft-client.ts';
 import { MODE, READ_MODE, STATUS, TICKET } from '../../../../src/features/raft/raft-memory.ts';
@@ -92,10 +92,10 @@ describe('a round', () => {
 
   test("brings the leader's time, within a bound", () => {
     const [leader, follower] = pair();
-    leader.send('SET', A, 1, 'PX', 2 * MOST_AHEAD_MS);
+    leader.send('SET', A, 1, 'PX', 2 * MAX_AHEAD_MS);
     leader.rig.nowMs += 1e9;
     follower.apply(leader.cut());
-    expect(follower.send('PTTL', A)).toBe(`:${MOST_AHEAD_MS}\r\n`);
+    expect(follower.send('PTTL', A)).toBe(`:${MAX_AHEAD_MS}\r\n`);
   });
 });
 

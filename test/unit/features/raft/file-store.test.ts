@@ -1,11 +1,11 @@
 /** The bytes of a region's files (docs/internals/formats.md), damage to them, and errors of the disk. */
 import { describe, expect, test } from 'vitest';
 import { readWhole, writeSynced } from '../../../../src/env/files.ts';
-import { prepareNewFolder } from '../../../../src/features/raft/store/file-store.ts';
+import { prepareNewDirectory } from '../../../../src/features/raft/store/file-store.ts';
 import { readIdentity, writeIdentity } from '../../../../src/features/raft/store/node-identity.ts';
 import { sealHeader } from '../../../../src/features/raft/store/round-record.ts';
 import type { ReorderingFiles } from './reordering-files.ts';
-import { adopt, append, dataRound, FOLDER, newFiles, openStore, REGION, roundsOf, SALT } from './store-samples.ts';
+import { adopt, append, DIRECTORY, dataRound, newFiles, openStore, REGION, roundsOf, SALT } from './store-samples.ts';
 
 const RECORD_BYTES = 48;
 const segment = (first: number) => `${REGION}/log-${String(first).padStart(15, '0')}`;
@@ -38,14 +38,14 @@ test('the files have the bytes of format 1', () => {
     hashKey: [1, -2] as [number, number],
     electionMs: 600,
   };
-  writeIdentity(files, FOLDER, { group, node: 7, salt: SALT });
+  writeIdentity(files, DIRECTORY, { group, node: 7, salt: SALT });
   const hex = (path: string, start: number, end: number) => readWhole(files, path).toString('hex', start, end);
   expect({
     names: files.list(REGION).sort(),
     log: [hex(segment(1), 0, 40), hex(segment(1), 40, 72), hex(segment(1), 72, 104)],
     vote: [hex(`${REGION}/vote`, 0, 16), hex(`${REGION}/vote`, 4096, 5000)],
     head: String(readWhole(files, `${REGION}/head`)).split('\n'),
-    identity: String(readWhole(files, `${FOLDER}/identity`)).split('\n'),
+    identity: String(readWhole(files, `${DIRECTORY}/identity`)).split('\n'),
   }).toMatchInlineSnapshot(`
     {
       "head": [
@@ -75,8 +75,8 @@ test('the files have the bytes of format 1', () => {
       ],
     }
   `);
-  flip(files, `${FOLDER}/identity`, 30);
-  expect(() => readIdentity(files, FOLDER)).toThrow('the checksum is wrong');
+  flip(files, `${DIRECTORY}/identity`, 30);
+  expect(() => readIdentity(files, DIRECTORY)).toThrow('the checksum is wrong');
 });
 
 describe('damage', () => {
@@ -132,10 +132,10 @@ describe('damage', () => {
 
   test('without an identity, only the files of an interrupted first start are removed', () => {
     const { files } = storeWith(1);
-    prepareNewFolder(files, FOLDER);
+    prepareNewDirectory(files, DIRECTORY);
     expect(openStore(files).lastIndex).toBe(0);
     openStore(files).saveVote({ term: 2, votedFor: 0 });
-    expect(() => prepareNewFolder(files, FOLDER)).toThrow('identity is damaged');
+    expect(() => prepareNewDirectory(files, DIRECTORY)).toThrow('identity is damaged');
   });
 });
 

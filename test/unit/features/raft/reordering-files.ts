@@ -35,7 +35,7 @@ class Unsynced<T> {
 }
 
 class File extends Unsynced<Buffer> {}
-class Folder extends Unsynced<Readonly<Record<string, File | Folder | undefined>>> {}
+class Directory extends Unsynced<Readonly<Record<string, File | Directory | undefined>>> {}
 
 function systemError(code: string): Error {
   return Object.assign(new Error(code), { code });
@@ -46,12 +46,12 @@ export class ReorderingFiles implements Files {
   callsLeft = Number.POSITIVE_INFINITY;
   /** Writes take this many sectors more, and then fail with ENOSPC. */
   sectorsLeft = Number.POSITIVE_INFINITY;
-  private readonly root = new Folder({});
+  private readonly root = new Directory({});
   private readonly opened: File[] = [];
 
-  losePower(survives: () => boolean, entry: File | Folder = this.root): void {
+  losePower(survives: () => boolean, entry: File | Directory = this.root): void {
     entry.losePower(survives);
-    if (entry instanceof Folder)
+    if (entry instanceof Directory)
       for (const child of Object.values(entry.value)) if (child) this.losePower(survives, child);
   }
 
@@ -59,14 +59,14 @@ export class ReorderingFiles implements Files {
     if (--this.callsLeft < 0) throw systemError('EIO');
   }
 
-  private find(path: string): File | Folder | undefined {
-    return path === '/' ? this.root : (this.find(dirname(path)) as Folder | undefined)?.value[basename(path)];
+  private find(path: string): File | Directory | undefined {
+    return path === '/' ? this.root : (this.find(dirname(path)) as Directory | undefined)?.value[basename(path)];
   }
 
-  private name(path: string, entry: File | Folder | undefined, oldPath = path): void {
+  private name(path: string, entry: File | Directory | undefined, oldPath = path): void {
     this.count();
     const change = { [basename(oldPath)]: undefined, [basename(path)]: entry };
-    (this.find(dirname(path)) as Folder).change((names) => ({ ...names, ...change }));
+    (this.find(dirname(path)) as Directory).change((names) => ({ ...names, ...change }));
   }
 
   open(path: string, mode: number): number {
@@ -115,12 +115,12 @@ export class ReorderingFiles implements Files {
     this.opened[fd].sync();
   }
 
-  syncFolder(path: string): void {
+  syncDirectory(path: string): void {
     this.count();
     this.find(path)!.sync();
   }
 
-  /** Within one folder. */
+  /** Within one directory. */
   rename(from: string, to: string): void {
     this.name(to, this.find(from), from);
   }
@@ -133,7 +133,7 @@ export class ReorderingFiles implements Files {
     if (this.exists(path)) this.name(path, undefined);
   }
 
-  removeFolder(path: string): void {
+  removeDirectory(path: string): void {
     this.remove(path);
   }
 
@@ -145,7 +145,7 @@ export class ReorderingFiles implements Files {
     return Object.keys(this.find(path)?.value ?? {}).filter((name) => this.exists(`${path}/${name}`));
   }
 
-  makeFolder(path: string): void {
-    if (!this.exists(path)) this.name(path, new Folder({}));
+  makeDirectory(path: string): void {
+    if (!this.exists(path)) this.name(path, new Directory({}));
   }
 }

@@ -9,7 +9,7 @@ import { readWhole } from '../../../../src/env/files.ts';
 import type { Round } from '../../../../src/features/raft/core/raft-types.ts';
 import { restoreLog } from '../../../../src/features/raft/driver/restore-log.ts';
 import type { FileStore } from '../../../../src/features/raft/store/file-store.ts';
-import { adopt, append, dataRound, FOLDER, newFiles, openStore, roundsOf } from './store-samples.ts';
+import { adopt, append, DIRECTORY, dataRound, newFiles, openStore, roundsOf } from './store-samples.ts';
 
 const RUNS = Number(process.env['STORE_RUNS'] ?? 80);
 const STEPS = 60;
@@ -54,8 +54,8 @@ class Run {
   private nextStep(): Step {
     const { store, state, files } = this;
     const term = ++this.lastTerm;
-    const least = Math.max(this.committed, state.snapshot);
-    const index = least + this.below(store.lastIndex - least + 1);
+    const min = Math.max(this.committed, state.snapshot);
+    const index = min + this.below(store.lastIndex - min + 1);
     const upToIndex = state.rounds.slice(0, index - state.snapshot);
     const added = Array.from({ length: 1 + this.below(4) }, (_, i) =>
       dataRound(store.lastIndex + 1 + i, term, this.below(3) * 21),
@@ -114,7 +114,8 @@ class Run {
     if (!crashes) return;
     const wasInterrupted = files.callsLeft < 0;
     this.restart(wasInterrupted ? next : this.state);
-    if (wasInterrupted && forks.length > forksBefore && !files.exists(`${FOLDER}/region-${forks.length}`)) forks.pop();
+    if (wasInterrupted && forks.length > forksBefore && !files.exists(`${DIRECTORY}/region-${forks.length}`))
+      forks.pop();
   }
 
   private restart(next: State): void {

@@ -1,23 +1,23 @@
 /** Stores over files in memory, and what tests put into them. */
 import { writeSynced } from '../../../../src/env/files.ts';
 import type { Round } from '../../../../src/features/raft/core/raft-types.ts';
-import { FileStore, prepareNewFolder } from '../../../../src/features/raft/store/file-store.ts';
+import { FileStore, prepareNewDirectory } from '../../../../src/features/raft/store/file-store.ts';
 import { blockingDisk } from '../../../../src/features/raft/store/store-disk.ts';
 import { ReorderingFiles } from './reordering-files.ts';
 
-export const FOLDER = '/raft';
+export const DIRECTORY = '/raft';
 export const REGION = '/raft/region-0';
 export const SALT = 0x1234;
 
 export function newFiles(): ReorderingFiles {
   const files = new ReorderingFiles();
-  prepareNewFolder(files, FOLDER);
+  prepareNewDirectory(files, DIRECTORY);
   return files;
 }
 
 export function openStore(files: ReorderingFiles, region = 0, segmentBytes = 200): FileStore {
   const disk = blockingDisk(files, (from, to) => files.link(from, to));
-  return new FileStore({ disk, folder: FOLDER, salt: SALT, segmentBytes: () => segmentBytes }, region);
+  return new FileStore({ disk, directory: DIRECTORY, salt: SALT, segmentBytes: () => segmentBytes }, region);
 }
 
 export function dataRound(index: number, term = 1, length = 10): Round {

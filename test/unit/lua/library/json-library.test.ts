@@ -9,11 +9,11 @@ import { resultsOf } from './lua-calls.ts';
 const AT = 'user_script:1: ';
 const encode = jsonLibrary.get('encode') as LuaFunction;
 const decode = jsonLibrary.get('decode') as LuaFunction;
-const { mayGoOn, mostHeapBytes } = run;
+const { mayGoOn, maxHeapBytes } = run;
 
 afterEach(() => {
   resetJsonSettings();
-  Object.assign(run, { mayGoOn, mostHeapBytes });
+  Object.assign(run, { mayGoOn, maxHeapBytes });
 });
 
 const CASES: readonly [source: string, expected: readonly unknown[] | string][] = [
@@ -165,7 +165,7 @@ describe('hostile input', () => {
   });
 
   test('CVE-2022-24834: a string that grows beyond the memory when it is escaped', () => {
-    run.mostHeapBytes = 0;
+    run.maxHeapBytes = 0;
     const text = '\x01'.repeat(8 * 1024 * 1024);
     expect(() => encode(text)).toThrow(expect.objectContaining({ value: 'not enough memory' }));
   });

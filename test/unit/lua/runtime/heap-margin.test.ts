@@ -8,18 +8,18 @@ import {
   run,
 } from '../../../../src/lua/runtime/limits.ts';
 
-const { mostHeapBytes } = run;
+const { maxHeapBytes } = run;
 afterEach(() => {
-  run.mostHeapBytes = mostHeapBytes;
+  run.maxHeapBytes = maxHeapBytes;
   resetLimits();
 });
 
 test('a script that needs little goes on when others have filled the heap beyond its limit', () => {
   const ofOthers = new Array(16 * 1024 * 1024).fill(0);
-  run.mostHeapBytes = heapBytes() * 0.7;
+  run.maxHeapBytes = heapBytes() * 0.7;
   resetLimits();
   expect(isHeapFull()).toBe(false);
   allocate(BYTES_PER_MEASUREMENT + 1);
-  expect(() => allocate(run.mostHeapBytes)).toThrow(expect.objectContaining({ value: 'not enough memory' }));
+  expect(() => allocate(run.maxHeapBytes)).toThrow(expect.objectContaining({ value: 'not enough memory' }));
   ofOthers.length = 0;
 });

@@ -7,21 +7,21 @@ import { SettingsStore, type SettingValues } from '../../../../src/config/settin
 import { Log } from '../../../../src/engine/stats/log.ts';
 import { ServiceManager } from '../../../../src/server/main/service-manager.ts';
 
-const folder = mkdtempSync(join(tmpdir(), 'skein-manager-'));
+const base = mkdtempSync(join(tmpdir(), 'skein-manager-'));
 afterEach(() => {
   vi.useRealTimers();
   vi.unstubAllEnvs();
-  rmSync(folder, { recursive: true });
+  rmSync(base, { recursive: true });
 });
 
 test('while a large data set is loaded, systemd hears that the server still works', () => {
-  const messages = join(folder, 'messages');
+  const messages = join(base, 'messages');
   vi.useFakeTimers();
   vi.stubEnv('NOTIFY_SOCKET', '/somewhere');
   // a file takes the messages as the socket would
   vi.stubEnv('SKEIN_NOTIFY_FD', String(openSync(messages, 'a')));
   const nothing = Buffer.alloc(0);
-  const sources = { readFile: () => nothing, readStdin: () => nothing, listFiles: () => [], cwd: folder };
+  const sources = { readFile: () => nothing, readStdin: () => nothing, listFiles: () => [], cwd: base };
   const { values } = loadSettings(['--supervised', 'auto'], { ...sources, directory: (path) => path });
   const settings = new SettingsStore(SettingsStore.create(Object.fromEntries(values) as unknown as SettingValues, ''));
   const manager = new ServiceManager(settings, new Log(1, Date.now, () => {}));

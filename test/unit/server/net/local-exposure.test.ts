@@ -10,13 +10,13 @@ import { openBusWarning } from '../../../../src/features/cluster/node/bus-settin
 import { type NodeIdentity, writeIdentity } from '../../../../src/features/raft/store/node-identity.ts';
 import { listenUnix } from '../../../../src/server/net/listener.ts';
 
-const folder = mkdtempSync(join(tmpdir(), 'skein-test-'));
+const directory = mkdtempSync(join(tmpdir(), 'skein-test-'));
 const modeOf = (name: string): number | undefined => {
-  const stats = statSync(join(folder, name), { throwIfNoEntry: false });
+  const stats = statSync(join(directory, name), { throwIfNoEntry: false });
   return stats === undefined ? undefined : stats.mode & 0o777;
 };
 const ignore = (): void => {};
-afterAll(() => rmSync(folder, { recursive: true }));
+afterAll(() => rmSync(directory, { recursive: true }));
 
 test('the Unix socket has its mode before it listens, and goes away when it closes', async () => {
   // Every way to listen ends in this method of Node.
@@ -27,15 +27,15 @@ test('the Unix socket has its mode before it listens, and goes away when it clos
     modeAtListen = modeOf('socket');
     listen.apply(this, args);
   });
-  const server = await listenUnix(join(folder, 'socket'), 0o600, ignore, ignore);
+  const server = await listenUnix(join(directory, 'socket'), 0o600, ignore, ignore);
   spy.mockRestore();
   server.close();
   expect([modeAtListen, modeOf('socket')]).toEqual([0o600, undefined]);
-  await expect(listenUnix(join(folder, 'missing', 'socket'), 0o600, ignore, ignore)).rejects.toThrow(/^bind: /);
+  await expect(listenUnix(join(directory, 'missing', 'socket'), 0o600, ignore, ignore)).rejects.toThrow(/^bind: /);
 });
 
 test('only its owner can read the secret of a Raft group', () => {
-  writeIdentity(systemFiles, folder, {} as NodeIdentity);
+  writeIdentity(systemFiles, directory, {} as NodeIdentity);
   expect(modeOf('identity')).toBe(0o600);
 });
 

@@ -13,13 +13,13 @@ import {
   POLICY,
 } from '../../../../src/storage/journal/journal-memory.ts';
 
-const folder = mkdtempSync(join(tmpdir(), 'skein-write-out-'));
-afterAll(() => rmSync(folder, { recursive: true, force: true }));
+const directory = mkdtempSync(join(tmpdir(), 'skein-write-out-'));
+afterAll(() => rmSync(directory, { recursive: true, force: true }));
 
 function setUp() {
   const memory = createJournalMemory(2, { blockBytes: 4096, chainBytes: 65536 });
   for (let shard = 0; shard < 2; shard++) {
-    const fd = systemFiles.open(join(folder, `file-${shard}-${performance.now()}`), OPEN.create);
+    const fd = systemFiles.open(join(directory, `file-${shard}-${performance.now()}`), OPEN.create);
     openJournal(memory, shard, { position: 0, fd, fileBytes: 0, salt: 1, policy: POLICY.no });
     const journal = new Journal(memory, shard, systemFiles);
     journal.begin(0);

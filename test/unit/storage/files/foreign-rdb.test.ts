@@ -10,7 +10,7 @@ import { RDB_OPCODE, RDB_TYPE } from '../../../../src/storage/keyspace/rdb-types
 import { Crc64 } from '../../../../src/storage/types/crc64.ts';
 import { RdbWriter } from '../../../../src/storage/types/rdb-writer.ts';
 import { listpackOf, ziplistOf } from '../../../compat/old-forms.ts';
-import { PROJECT_FOLDER } from '../../../support/server-command.ts';
+import { PROJECT_DIRECTORY } from '../../../support/server-command.ts';
 import { InProcess } from '../../commands/in-process.ts';
 import { load, survey } from './rdb-in-process.ts';
 
@@ -233,7 +233,7 @@ describe('values that stock Redis loads', () => {
   });
 });
 
-const SAMPLES = join(PROJECT_FOLDER, '../shared/data/foreign-files');
+const SAMPLES = join(PROJECT_DIRECTORY, '../shared/data/foreign-files');
 const ARE_THERE = existsSync(SAMPLES);
 
 describe.runIf(ARE_THERE)(`files of other projects${ARE_THERE ? '' : ` (skipped: there is no ${SAMPLES})`}`, () => {

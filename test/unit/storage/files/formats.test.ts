@@ -159,7 +159,7 @@ describe('lines', () => {
     ],
     ['file ../a seq 1 type i\n', 'not the name of a file'],
     ['# nothing\n', 'names no increment'],
-  ])('manifest %j is refused: %s', (text, problem) => {
-    expect(() => parseManifest(Buffer.from(text))).toThrow(problem);
+  ])('manifest %j is refused: %s', (text, errorText) => {
+    expect(() => parseManifest(Buffer.from(text))).toThrow(errorText);
   });
 });

@@ -7,7 +7,7 @@ import {
   type Place,
   readDataSet,
   readShardManifest,
-  shardFolder,
+  shardDirectory,
 } from '../../../../src/storage/files/data-set.ts';
 import { beginIncrement, prepareIncrement } from '../../../../src/storage/files/journal-file.ts';
 import { recoverShards, startOf } from '../../../../src/storage/files/recovery.ts';
@@ -27,7 +27,7 @@ import type { MemoryFiles } from '../journal/memory-files.ts';
 export const PREFIX = 'appendonly.aof';
 
 export function placeIn(files: MemoryFiles): Place {
-  return { files, parent: '/data', folder: '/data/aof', prefix: PREFIX };
+  return { files, parent: '/data', directory: '/data/aof', prefix: PREFIX };
 }
 
 export const incrementPath = (shard: number, sequence = 1): string =>
@@ -106,7 +106,7 @@ export class JournalWorld {
       sequence: i + 1,
     }));
     const fds = this.journals.map((_, shard) =>
-      prepareIncrement({ files, folder: shardFolder(place, shard), prefix: PREFIX, sequence }),
+      prepareIncrement({ files, directory: shardDirectory(place, shard), prefix: PREFIX, sequence }),
     );
     const rotated = this.control.rotateJournals(
       this.journals,
@@ -114,7 +114,7 @@ export class JournalWorld {
       (shard) => {
         this.inRotation = true;
         const manifest = formatManifest({ base: null, increments: named });
-        replaceFile(files, shardFolder(place, shard), manifestFileName(PREFIX), manifest);
+        replaceFile(files, shardDirectory(place, shard), manifestFileName(PREFIX), manifest);
         this.inRotation = false;
       },
     );

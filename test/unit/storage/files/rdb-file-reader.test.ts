@@ -9,9 +9,9 @@ import { RdbFileReader } from '../../../../src/storage/files/rdb-file-reader.ts'
 const SIZES = [1_200_000, 10, 1_200_000, 3_000_000, 1_100_000, 900_000, 900_000];
 
 test.each([false, true])('reads values that are longer than its buffer; old bytes are kept: %s', (isKept) => {
-  const folder = mkdtempSync(join(tmpdir(), 'skein-reader-'));
-  onTestFinished(() => rmSync(folder, { recursive: true }));
-  const path = join(folder, 'dump.rdb');
+  const directory = mkdtempSync(join(tmpdir(), 'skein-reader-'));
+  onTestFinished(() => rmSync(directory, { recursive: true }));
+  const path = join(directory, 'dump.rdb');
   const values = SIZES.map((size) => randomBytes(size));
   writeFileSync(path, Buffer.concat([Buffer.from('REDIS0010'), ...values]));
   const reader = new RdbFileReader(systemFiles, path);

@@ -15,7 +15,7 @@ function run<T>(steps: Generator<unknown, T, void>): T {
   return step.value;
 }
 
-/** A file system with one file, `folder/dump.rdb`. */
+/** A file system with one file, `directory/dump.rdb`. */
 export function filesWith(content: Buffer): MemoryFiles {
   const files = new MemoryFiles();
   const fd = files.open(PATH, OPEN.create);

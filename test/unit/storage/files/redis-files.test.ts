@@ -28,7 +28,7 @@ const UNITS = [
   record('RPUSH', 'l', 'x', ''),
 ];
 
-function redisFolder(increment = UNITS.join('')): MemoryFiles {
+function redisDirectory(increment = UNITS.join('')): MemoryFiles {
   const files = new MemoryFiles();
   files.setContent(BASE, Buffer.from(record('SET', 'base', '1')));
   files.setContent(INCREMENT, Buffer.from(increment));
@@ -68,7 +68,7 @@ describe('an append-only file of Redis', () => {
       for (const unit of UNITS)
         if (end + unit.length <= cut) end += unit.length;
         else break;
-      const { wholeTo, size, damage } = survey(redisFolder(whole.slice(0, cut)), INCREMENT);
+      const { wholeTo, size, damage } = survey(redisDirectory(whole.slice(0, cut)), INCREMENT);
       expect([cut, wholeTo, size, damage]).toEqual([cut, end, cut, null]);
     }
   });
@@ -76,24 +76,24 @@ describe('an append-only file of Redis', () => {
   test('with something else in it is damaged there', () => {
     const good = UNITS.join('');
     for (const bad of ['!!!', '\0\0\0\0', '*1\r\n#4\r\nPING\r\n', 'SET a b\r\n']) {
-      const { damage, wholeTo } = survey(redisFolder(good + bad + good), INCREMENT);
+      const { damage, wholeTo } = survey(redisDirectory(good + bad + good), INCREMENT);
       expect(damage, bad).toBeInstanceOf(DamageError);
       expect(wholeTo, bad).toBe(good.length);
     }
   });
 
   test('with MULTI or EXEC where they cannot be is whole: Redis logs these errors, and goes on', () => {
-    const open = survey(redisFolder(record('MULTI') + record('MULTI')), INCREMENT);
+    const open = survey(redisDirectory(record('MULTI') + record('MULTI')), INCREMENT);
     expect([open.wholeTo, open.damage]).toEqual([0, null]);
     const stray = record('EXEC') + record('MULTI') + record('MULTI') + record('EXEC') + record('SET', 'a', '1');
-    const whole = survey(redisFolder(stray), INCREMENT);
+    const whole = survey(redisDirectory(stray), INCREMENT);
     expect([whole.wholeTo, whole.damage]).toEqual([stray.length, null]);
   });
 });
 
 describe('the manifest of Redis', () => {
   test('names base and increments; history does not count; only the last may be torn', () => {
-    expect(findRedisJournal(placeIn(redisFolder()))?.files).toEqual([
+    expect(findRedisJournal(placeIn(redisDirectory()))?.files).toEqual([
       { path: BASE, mayBeTorn: false, inJournal: true },
       { path: INCREMENT, mayBeTorn: true, inJournal: true },
     ]);
@@ -109,10 +109,10 @@ describe('the manifest of Redis', () => {
   });
 
   test('each bit of it flipped: refused, or the same files', () => {
-    const found = findRedisJournal(placeIn(redisFolder()));
-    const bytes = redisFolder().content(MANIFEST);
+    const found = findRedisJournal(placeIn(redisDirectory()));
+    const bytes = redisDirectory().content(MANIFEST);
     for (let bit = 0; bit < bytes.length * 8; bit++) {
-      const files = redisFolder();
+      const files = redisDirectory();
       const flipped = Buffer.from(bytes);
       flipped[bit >> 3] ^= 1 << (bit & 7);
       files.setContent(MANIFEST, flipped);
@@ -129,7 +129,7 @@ describe('the manifest of Redis', () => {
 
 describe('a data set beside files of Redis', () => {
   test('knows which it has taken over, copied or not, and sees that they have changed', () => {
-    const files = redisFolder();
+    const files = redisDirectory();
     replaceDataSet(placeIn(files), { shards: 2 }, SOURCE);
     expect(knowsRedisFiles(placeIn(files.clone()))).toBe(true);
     files.setContent(INCREMENT, Buffer.concat([files.content(INCREMENT), Buffer.from(record('SET', 'a', '2'))]));
@@ -146,7 +146,7 @@ describe('a data set beside files of Redis', () => {
   test.each([0, 1, 3])(
     'made where %d shards were, interrupted at any sync or rename: the old, the new, or only Redis',
     (old) => {
-      const before = redisFolder();
+      const before = redisDirectory();
       if (old > 0) createDataSet(placeIn(before), old);
       const untouched = contentOf(before);
       const seen = new Set<string>();
@@ -181,8 +181,8 @@ describe('a data set beside files of Redis', () => {
   );
 
   test('planted, and found: folders that are never synced', () => {
-    const files = redisFolder();
-    files.syncFolder = () => {};
+    const files = redisDirectory();
+    files.syncDirectory = () => {};
     replaceDataSet(placeIn(files), { shards: 2 }, SOURCE);
     const after = files.afterPowerLoss(() => 0);
     expect(() => new JournalWorld(after, 2).replayed).toThrow(/missing/);

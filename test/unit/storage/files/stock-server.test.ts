@@ -1,4 +1,4 @@
-/** What Skein writes, a stock redis-server loads: each shard's folder, from a copy. */
+/** What Skein writes, a stock redis-server loads: each shard's directory, from a copy. */
 import { spawn, spawnSync } from 'node:child_process';
 import { cpSync, mkdtempSync, rmSync } from 'node:fs';
 import { connect } from 'node:net';
@@ -48,10 +48,10 @@ function set(journals: Journal[], db: number, key: string, value: string): void 
   publishTransaction(journals);
 }
 
-/** Starts a stock server on a copy of the folder, sends commands, returns the raw replies. */
-async function askStock(folder: string, shard: number, commands: string[]): Promise<string> {
+/** Starts a stock server on a copy of the directory, sends commands, returns the raw replies. */
+async function askStock(directory: string, shard: number, commands: string[]): Promise<string> {
   const copy = mkdtempSync(join(parent, 'copy-'));
-  cpSync(folder, copy, { recursive: true });
+  cpSync(directory, copy, { recursive: true });
   const port = await freePort();
   const options = ['--port', `${port}`, '--save', '', '--appendonly', 'yes', '--dir', copy];
   const server = spawn('redis-server', [...options, '--appenddirname', `shard-${shard}`]);
@@ -83,7 +83,7 @@ async function askStock(folder: string, shard: number, commands: string[]): Prom
 withStock(
   'bases, batches of all sizes, transactions over many shards, several lives: loaded and passed by redis-check-aof',
   async () => {
-    const place: Place = { files: systemFiles, parent, folder: join(parent, 'aof'), prefix: 'appendonly.aof' };
+    const place: Place = { files: systemFiles, parent, directory: join(parent, 'aof'), prefix: 'appendonly.aof' };
     const dataSet = replaceDataSet(place, { shards: SHARDS }, (shard, { journal }) => {
       journal.command(9, 3);
       for (const text of ['SET', 'base', `${shard}`]) journal.argText(text);
@@ -98,11 +98,11 @@ withStock(
     });
     session(place, dataSet, (journals) => set([journals[0], journals[1]], 0, 'both', 'w'));
     for (const file of ['appendonly.aof.manifest', 'appendonly.aof.1.incr.aof', 'appendonly.aof.1.base.aof']) {
-      const check = spawnSync('redis-check-aof', [join(place.folder, 'shard-1', file)]);
+      const check = spawnSync('redis-check-aof', [join(place.directory, 'shard-1', file)]);
       expect(`${check.error ?? ''}${check.stdout}`).toMatch(/is valid|are valid/);
       expect(check.status).toBe(0);
     }
-    const replies = await askStock(place.folder, 1, [
+    const replies = await askStock(place.directory, 1, [
       'GET small',
       'STRLEN large',
       'GET both',

@@ -12,10 +12,10 @@ import { decodeReply, type Reply, ReplyError } from '../../../support/reply-read
 import type { InProcess, JournalRecord } from '../../commands/in-process.ts';
 import { MemoryFiles } from '../journal/memory-files.ts';
 
-const FOLDER = 'folder';
+const DIRECTORY = 'folder';
 const FILE = 'dump.rdb';
 /** Where `save` leaves its file. */
-export const SAVED = `${FOLDER}/${FILE}`;
+export const SAVED = `${DIRECTORY}/${FILE}`;
 /** How a stream's nodes are cut is no part of its state, and files in the form of 7.0 do not say when a consumer got something. */
 export const LEFT_OUT: ReadonlySet<Reply> = new Set(['radix-tree-keys', 'radix-tree-nodes', 'active-time']);
 /** Nor do journals, as those of Redis, say when a consumer asked. */
@@ -86,10 +86,10 @@ export function save(server: InProcess, usage: SavedUsage | null = null): Memory
   const files = new MemoryFiles();
   const databases = Array.from({ length: shared.databases }, (_, db) => db);
   for (const snapshot of access.snapshots) snapshot.begin();
-  const { problem } = saveInto(files, {
+  const { errorText } = saveInto(files, {
     shared,
     thread: FIRST_WORKER + 1,
-    files: [{ shards: access.spaces.map((_, i) => i), folder: FOLDER, workingName: 'temp.rdb', finalName: FILE }],
+    files: [{ shards: access.spaces.map((_, i) => i), directory: DIRECTORY, workingName: 'temp.rdb', finalName: FILE }],
     roots: access.spaces.map((space) => databases.map((db) => space.root(db))),
     deadlines: access.spaces.map((space) => databases.map((db) => space.deadlines.count(db))),
     saves: createSaveState(0),
@@ -101,7 +101,7 @@ export function save(server: InProcess, usage: SavedUsage | null = null): Memory
     withChecksum: true,
     aux: [],
   });
-  if (problem !== '') throw new Error(problem);
+  if (errorText !== '') throw new Error(errorText);
   return files;
 }
 

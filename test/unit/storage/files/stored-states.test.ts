@@ -25,7 +25,7 @@ import {
 const RUNS = Number(process.env['STORED_STATE_RUNS'] ?? 80);
 const SHARDS = 2;
 const OTHER_SHARDS = 3;
-const MOST_COMMANDS = 40;
+const MAX_COMMANDS = 40;
 const DATABASES = 3;
 
 const servers = new Map<string, InProcess>();
@@ -77,7 +77,7 @@ function expectCopied(server: InProcess, other: InProcess): void {
 
 const limits = fc.constantFrom(...LIMITS);
 /** Commands, the limits under which they run, and those under which it is read what they have left. */
-const run = fc.tuple(stateCommands(MOST_COMMANDS, { newerCommands: true, newerStates: true }), limits, limits);
+const run = fc.tuple(stateCommands(MAX_COMMANDS, { newerCommands: true, newerStates: true }), limits, limits);
 
 test('every state that commands can reach survives saving, journalling and copying', {
   timeout: 3_600_000,

@@ -30,7 +30,7 @@ function finished(worker: Worker): Promise<{ units: number; rings: number }> {
 }
 
 test('two threads append, drain and wait under always while the journal thread syncs: every unit once, in order, transactions whole', async () => {
-  const place: Place = { files: systemFiles, parent, folder: `${parent}/aof`, prefix: 'appendonly.aof' };
+  const place: Place = { files: systemFiles, parent, directory: `${parent}/aof`, prefix: 'appendonly.aof' };
   const dataSet = createDataSet(place, 2);
   const warnings: string[] = [];
   const options = { loadTruncated: true, warn: (text: string) => void warnings.push(text) };

@@ -125,8 +125,8 @@ describe('Journal', () => {
     const [journal] = world(1).journals;
     const room = 256 * 64 - 2 * 256;
     expect([journal.reserve(room), journal.reserve(room + 1)]).toEqual([true, false]);
-    const most = 256 * 48 - 2 * 256;
-    expect([journal.reserve(most, true), journal.reserve(most + 1, true)]).toEqual([true, false]);
+    const greatest = 256 * 48 - 2 * 256;
+    expect([journal.reserve(greatest, true), journal.reserve(greatest + 1, true)]).toEqual([true, false]);
   });
 
   test('a part of a multi-shard transaction opens a batch and names all parts', () => {

@@ -19,7 +19,7 @@ function systemError(code: string, errno: number): Error {
 
 export class MemoryFiles implements Files {
   private files = new Map<string, MemoryFile>();
-  private folders = new Set<string>();
+  private directories = new Set<string>();
   private readonly open_ = new Map<number, MemoryFile>();
   private nextFd = 3;
   /** Bytes that may still be written before ENOSPC. */
@@ -105,7 +105,7 @@ export class MemoryFiles implements Files {
     file.synced = Buffer.from(file.bytes.subarray(0, file.length));
   }
 
-  syncFolder(path: string): void {
+  syncDirectory(path: string): void {
     for (const [name, file] of this.files) if (name.startsWith(`${path}/`)) file.named = true;
   }
 
@@ -116,7 +116,7 @@ export class MemoryFiles implements Files {
       if (this.list(to).length > 0) throw systemError('ENOTEMPTY', -39);
       const moved = (path: string): string => (path.startsWith(`${from}/`) ? to + path.slice(from.length) : path);
       this.files = new Map([...this.files].map(([path, of]) => [moved(path), of]));
-      this.folders = new Set([...this.folders].map((path) => (path === from ? to : moved(path))));
+      this.directories = new Set([...this.directories].map((path) => (path === from ? to : moved(path))));
       return;
     }
     if (file === undefined) throw systemError('ENOENT', -2);
@@ -128,24 +128,25 @@ export class MemoryFiles implements Files {
     this.files.delete(path);
   }
 
-  removeFolder(path: string): void {
+  removeDirectory(path: string): void {
     for (const name of [...this.files.keys()]) if (name.startsWith(`${path}/`)) this.files.delete(name);
-    for (const name of [...this.folders]) if (name === path || name.startsWith(`${path}/`)) this.folders.delete(name);
+    for (const name of [...this.directories])
+      if (name === path || name.startsWith(`${path}/`)) this.directories.delete(name);
   }
 
   exists(path: string): boolean {
-    return this.files.has(path) || this.folders.has(path) || this.list(path).length > 0;
+    return this.files.has(path) || this.directories.has(path) || this.list(path).length > 0;
   }
 
   list(path: string): string[] {
     const names = new Set<string>();
-    for (const name of [...this.files.keys(), ...this.folders])
+    for (const name of [...this.files.keys(), ...this.directories])
       if (name.startsWith(`${path}/`)) names.add(name.slice(path.length + 1).split('/')[0]);
     return [...names];
   }
 
-  makeFolder(path: string): void {
-    this.folders.add(path);
+  makeDirectory(path: string): void {
+    this.directories.add(path);
   }
 
   /** Content of a file, a copy. */
@@ -172,14 +173,14 @@ export class MemoryFiles implements Files {
   clone(): MemoryFiles {
     const copy = new MemoryFiles();
     for (const path of this.paths()) copy.setContent(path, this.content(path));
-    copy.folders = new Set(this.folders);
+    copy.directories = new Set(this.directories);
     return copy;
   }
 
   /** Power loss: every file keeps what was synced and, of the bytes behind that, as many as `survive(path, unsynced)` says. */
   afterPowerLoss(survive: (path: string, unsynced: number) => number): MemoryFiles {
     const copy = new MemoryFiles();
-    copy.folders = new Set(this.folders);
+    copy.directories = new Set(this.directories);
     for (const [path, file] of this.files) {
       if (!file.named) continue;
       const unsynced = Math.max(0, file.length - file.synced.length);

@@ -7,7 +7,7 @@ import { MemoryFiles } from './memory-files.ts';
 
 test('lanes are wanted once, by two files at a time', () => {
   const files = new MemoryFiles();
-  files.makeFolder('/');
+  files.makeDirectory('/');
   const fds = ['/a', '/b', '/c'].map((path) => files.open(path, OPEN.create));
   const memory = createJournalMemory(3, { lanes: 2 });
   const lanes = new SyncLanes(memory, files);
@@ -21,7 +21,7 @@ test('lanes are wanted once, by two files at a time', () => {
 
 test('a sync that fails is told, and none behind it is begun', () => {
   const files = new MemoryFiles();
-  files.makeFolder('/');
+  files.makeDirectory('/');
   const fds = ['/a', '/b', '/c'].map((path) => files.open(path, OPEN.create));
   const lanes = new SyncLanes(createJournalMemory(3, { lanes: 2 }), files);
   files.failSyncs = 1;

@@ -65,12 +65,12 @@ it('the table of a slot shrinks with its keys', () => {
   const slot = slotOf(Buffer.from('a'), 0, 1);
   const add = (i: number) => ks.setString(0, ...named(ks, `{a}${i}`), VALUE, 0, 1, NO_DEADLINE, 0);
   add(0);
-  const least = index.bytes;
+  const min = index.bytes;
   for (let i = 1; i <= 10_000; i++) add(i);
   expect(index.count(0, slot)).toBe(10_001);
   for (let i = 0; i < 100; i++) for (const h of index.entries(0, slot, 100, i * 7919)) ks.remove(0, h);
   expect([index.count(0, slot), ks.count(0)]).toEqual([1, 1]);
-  expect(index.bytes).toBeLessThan(least + 256);
+  expect(index.bytes).toBeLessThan(min + 256);
 });
 
 it('with stripes, a range of slots uses all shards', () => {

@@ -104,7 +104,7 @@ describe('geo search', () => {
   it('covers every place of a polygon', () => {
     const size = fc.constantFrom(0.001, 0.1, 5, 100);
     const point = fc.tuple(fc.double({ min: -1, max: 1, noNaN: true }), fc.double({ min: -1, max: 1, noNaN: true }));
-    const clamped = (value: number, most: number) => Math.max(-most, Math.min(most, value));
+    const clamped = (value: number, greatest: number) => Math.max(-greatest, Math.min(greatest, value));
     const shape = new GeoShape();
     fc.assert(
       fc.property(

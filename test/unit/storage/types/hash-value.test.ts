@@ -35,7 +35,10 @@ const step = fc.oneof(
   },
   { weight: 1, arbitrary: fc.record({ op: fc.constant('persist' as const), field }) },
   { weight: 2, arbitrary: fc.record({ op: fc.constant('time' as const), ms: fc.integer({ min: 1, max: 30 }) }) },
-  { weight: 1, arbitrary: fc.record({ op: fc.constant('expire' as const), most: fc.integer({ min: 1, max: 5 }) }) },
+  {
+    weight: 1,
+    arbitrary: fc.record({ op: fc.constant('expire' as const), maxFields: fc.integer({ min: 1, max: 5 }) }),
+  },
 );
 type Step = typeof step extends fc.Arbitrary<infer S> ? S : never;
 
@@ -108,16 +111,16 @@ class Pair {
         hashes.nowMs = this.nowMs += s.ms;
         return;
       case 'expire':
-        return this.expire(s.most);
+        return this.expire(s.maxFields);
     }
   }
 
-  private expire(most: number): void {
+  private expire(maxFields: number): void {
     const { hashes, model } = this;
     const places: number[] = [];
-    hashes.collectLapsed(most, places);
+    hashes.collectLapsed(maxFields, places);
     const lapsed = [...model].filter(([, slot]) => !this.isLive(slot));
-    expect(places.length).toBe(Math.min(most, lapsed.length));
+    expect(places.length).toBe(Math.min(maxFields, lapsed.length));
     for (const place of places) {
       hashes.loadField(place);
       const name = hashes.fBuf.toString('latin1', hashes.fStart, hashes.fEnd);

@@ -91,15 +91,15 @@ describe('registers', () => {
       fc.property(
         fc.array(fc.tuple(index, height), { maxLength: 150, size: 'max' }),
         fc.constantFrom(40, 120, 3000),
-        (raises, most) => {
+        (raises, greatest) => {
           const model = new Uint8Array(REGISTERS);
           scratch.clear();
           for (const [at, wanted] of raises) {
             if (!scratch.isDense) expect(sparseRegister(scratch.buf, 0, scratch.length, at)).toBe(model[at]);
             const isHigher = wanted > model[at];
-            expect(scratch.raise(at, wanted, most)).toBe(isHigher ? RAISE.raised : RAISE.kept);
+            expect(scratch.raise(at, wanted, greatest)).toBe(isHigher ? RAISE.raised : RAISE.kept);
             if (isHigher) model[at] = wanted;
-            if (!scratch.isDense) expect(scratch.length).toBeLessThanOrEqual(most);
+            if (!scratch.isDense) expect(scratch.length).toBeLessThanOrEqual(greatest);
             expect(isHyperLogLog(scratch.buf, 0, scratch.length)).toBe(true);
           }
           expect(Buffer.compare(heightsOf(scratch), model)).toBe(0);

@@ -19,7 +19,7 @@ const PLAN: SearchPlan = {
   fsync: ['everysec', 'always', 'off'],
   goal,
   budgetMs: 120_000,
-  leastTrialMs: 2000,
+  minTrialMs: 2000,
 };
 const BASELINE = baselineOf(PLAN.choices, 'everysec');
 

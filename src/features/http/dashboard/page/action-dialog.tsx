@@ -28,7 +28,7 @@ interface ActionDialogProps {
 export function ActionDialog({ action, onClose }: ActionDialogProps) {
   const { title, text, fields = [], confirm, isDangerous = false } = action;
   const dialog = useRef<HTMLDialogElement>(null);
-  const [problem, setProblem] = useState('');
+  const [failure, setFailure] = useState('');
   const [isBusy, setIsBusy] = useState(false);
   useEffect(() => dialog.current?.showModal(), []);
 
@@ -41,7 +41,7 @@ export function ActionDialog({ action, onClose }: ActionDialogProps) {
       await action.run(fields.map((_, i) => String(form.get(`field${i}`)).replaceAll('\r\n', '\n')));
       dialog.current?.close();
     } catch (error) {
-      setProblem((error as Error).message);
+      setFailure((error as Error).message);
       setIsBusy(false);
     }
   };
@@ -64,7 +64,7 @@ export function ActionDialog({ action, onClose }: ActionDialogProps) {
           </label>
         ))}
         <p class="problem" role="alert">
-          {problem}
+          {failure}
         </p>
         <div class="buttons">
           <button type="button" onClick={() => dialog.current?.close()}>

@@ -3,7 +3,7 @@ import { useEffect, useState } from 'preact/hooks';
 import { ConsoleView } from './console-view.tsx';
 import { HotSpots } from './hot-spots.tsx';
 import { KeyBrowser } from './key-browser.tsx';
-import type { LiveState } from './live-figures.ts';
+import type { LiveState } from './live-stats.ts';
 import type { Session } from './login-session.ts';
 import { useObserved } from './observable.ts';
 import { Overview } from './overview.tsx';
@@ -66,7 +66,7 @@ export function AppFrame({ session, onSignOut }: AppFrameProps) {
           </button>
         </span>
       </header>
-      <Problem state={state} view={route.view} />
+      <Failure state={state} view={route.view} />
       <main class={route.view}>
         <h1 class="unseen">{TABS.find(({ view }) => view === route.view)?.name}</h1>
         <CurrentView session={session} route={route} />
@@ -82,11 +82,11 @@ function CurrentView({ session, route }: { session: Session; route: Route }) {
   return <Overview live={session.live} />;
 }
 
-function ServerState({ state: { now, problem } }: { state: LiveState }) {
+function ServerState({ state: { now, failure } }: { state: LiveState }) {
   if (now === null) return <span class="state" />;
   const { info } = now;
   return (
-    <span class={problem === null ? 'state' : 'state gone'}>
+    <span class={failure === null ? 'state' : 'state gone'}>
       <i aria-hidden="true" />
       <span class="version">{info.text('skein_version')}</span>
       <span class="uptime">up {shortDuration(info.number('uptime_in_seconds'))}</span>
@@ -95,14 +95,14 @@ function ServerState({ state: { now, problem } }: { state: LiveState }) {
 }
 
 /** Says why figures or data are missing or old. A refused INFO concerns only the overview. */
-function Problem({ state: { now, problem }, view }: { state: LiveState; view: View }) {
-  const isRefusal = problem instanceof CommandError;
-  const isShown = problem !== null && (!isRefusal || view === 'overview');
+function Failure({ state: { now, failure }, view }: { state: LiveState; view: View }) {
+  const isRefusal = failure instanceof CommandError;
+  const isShown = failure !== null && (!isRefusal || view === 'overview');
   const applyError = now?.info.text('master_apply_error');
   return (
     <div class="banner" role="status">
       {applyError ? <p>This replica is not ready. Replication has stopped: {applyError}</p> : null}
-      {isShown ? <p>{isRefusal ? refusalText(problem) : `${problem.message} Trying again …`}</p> : null}
+      {isShown ? <p>{isRefusal ? refusalText(failure) : `${failure.message} Trying again …`}</p> : null}
     </div>
   );
 }

@@ -53,10 +53,10 @@ export function quotedBytes(bytes: Bytes): string {
 }
 
 /** At most this many bytes, and none of a character that would be cut in two. */
-export function beginningOf(bytes: Bytes, most: number): Bytes {
-  if (bytes.length <= most) return bytes;
-  let end = most;
-  while (end > most - 3 && (bytes.charCodeAt(end) & 0xc0) === 0x80) end--;
+export function beginningOf(bytes: Bytes, max: number): Bytes {
+  if (bytes.length <= max) return bytes;
+  let end = max;
+  while (end > max - 3 && (bytes.charCodeAt(end) & 0xc0) === 0x80) end--;
   return bytes.slice(0, end);
 }
 

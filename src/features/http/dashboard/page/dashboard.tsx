@@ -14,7 +14,7 @@ const NO_PASSWORD: Login = { user: 'default', password: '' };
 function Dashboard() {
   const [session, setSession] = useState<Session | null>(null);
   const [isTrying, setIsTrying] = useState(true);
-  const [problem, setProblem] = useState('');
+  const [failure, setFailure] = useState('');
 
   /** Returns what is wrong, or null. */
   const signIn = async (login: Login): Promise<Error | null> => {
@@ -25,13 +25,13 @@ function Dashboard() {
       if (error instanceof LoginError || error instanceof ConnectionError) return error;
     }
     keepLogin(login);
-    setProblem('');
+    setFailure('');
     setSession(new Session(api, (error) => leave(error.message)));
     return null;
   };
   const leave = (reason: string) => {
     forgetLogin();
-    setProblem(reason);
+    setFailure(reason);
     setSession((current) => {
       current?.end();
       return null;
@@ -41,13 +41,13 @@ function Dashboard() {
   // once, at the start
   useEffect(() => {
     void signIn(keptLogin() ?? NO_PASSWORD).then((error) => {
-      if (error instanceof ConnectionError) setProblem(error.message);
+      if (error instanceof ConnectionError) setFailure(error.message);
       setIsTrying(false);
     });
   }, []);
 
   if (session !== null) return <AppFrame session={session} onSignOut={() => leave('')} />;
-  return isTrying ? null : <SignIn problem={problem} signIn={signIn} />;
+  return isTrying ? null : <SignIn failure={failure} signIn={signIn} />;
 }
 
 applyTheme();

@@ -26,11 +26,11 @@ export function ElementTable(props: ElementTableProps) {
   useEffect(() => {
     const read = async () => {
       const total = Number(await api.run(kind.count(name), db));
-      const most = elementsPerPage(total, bytes);
+      const max = elementsPerPage(total, bytes);
       const from = starts[starts.length - 1];
-      const reply = await api.run(kind.read(name, from, most), db);
+      const reply = await api.run(kind.read(name, from, max), db);
       setCount(total);
-      setPage(kind.parse(reply, from, most));
+      setPage(kind.parse(reply, from, max));
       setError(null);
     };
     read().catch(setError);

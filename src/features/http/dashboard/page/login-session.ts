@@ -2,19 +2,19 @@
 import { BigKeySearch } from './big-key-search.ts';
 import { ConsoleLog } from './console-log.ts';
 import { KeyList } from './key-list.ts';
-import { LiveFigures } from './live-figures.ts';
+import { LiveStats } from './live-stats.ts';
 import type { LoginError, ServerApi } from './server-api.ts';
 
 export class Session {
   readonly api: ServerApi;
-  readonly live: LiveFigures;
+  readonly live: LiveStats;
   readonly keys: KeyList;
   readonly bigKeys: BigKeySearch;
   readonly console: ConsoleLog;
 
   constructor(api: ServerApi, onLoginRefused: (error: LoginError) => void) {
     this.api = api;
-    this.live = new LiveFigures(api, onLoginRefused);
+    this.live = new LiveStats(api, onLoginRefused);
     this.keys = new KeyList(api);
     this.bigKeys = new BigKeySearch(api);
     this.console = new ConsoleLog(api);

@@ -2,7 +2,7 @@
 import { useState } from 'preact/hooks';
 import { BusiestCommands } from './busiest-commands.tsx';
 import type { Line } from './chart-options.ts';
-import type { LiveFigures } from './live-figures.ts';
+import type { LiveStats } from './live-stats.ts';
 import type { Sample } from './live-rates.ts';
 import { MemoryRules } from './memory-rules.tsx';
 import { useObserved } from './observable.ts';
@@ -27,7 +27,7 @@ const NETWORK: Line[] = [
 ];
 const CLIENTS: Line[] = [{ measure: 'clients', label: 'connected', color: 'blue' }];
 
-export function Overview({ live }: { live: LiveFigures }) {
+export function Overview({ live }: { live: LiveStats }) {
   const { now, before } = useObserved(live.state);
   const [range, setRange] = useState<Range>(RANGES[0]);
   if (now === null) return null;

@@ -4,20 +4,20 @@ import type { Reply } from './server-api.ts';
 import { wholeNumber } from './units.ts';
 
 /** A longer reply would keep the browser busy. */
-const MOST_LINES = 1000;
-const MOST_BYTES = 100_000;
+const MAX_LINES = 1000;
+const MAX_BYTES = 100_000;
 
 /** `isText`: the reply is text with lines of its own, as that of INFO. */
 export function replyText(reply: Reply, isText: boolean): string {
   if (typeof reply === 'string' && isText) return reply.split(/\r?\n/).map(shownBytes).join('\n').trimEnd();
   const lines: string[] = [];
   addLines(lines, reply, '', '');
-  if (lines.length > MOST_LINES) lines[MOST_LINES] = '… and more';
-  return lines.slice(0, MOST_LINES + 1).join('\n');
+  if (lines.length > MAX_LINES) lines[MAX_LINES] = '… and more';
+  return lines.slice(0, MAX_LINES + 1).join('\n');
 }
 
 function addLines(lines: string[], reply: Reply, first: string, indent: string): void {
-  if (lines.length > MOST_LINES) return;
+  if (lines.length > MAX_LINES) return;
   if (!Array.isArray(reply)) {
     lines.push(`${first}${scalarText(reply)}`);
     return;
@@ -25,7 +25,7 @@ function addLines(lines: string[], reply: Reply, first: string, indent: string):
   if (reply.length === 0) lines.push(`${first}(empty)`);
   const width = String(reply.length).length;
   for (const [i, element] of reply.entries()) {
-    if (lines.length > MOST_LINES) return;
+    if (lines.length > MAX_LINES) return;
     const number = `${String(i + 1).padStart(width)}) `;
     addLines(lines, element, (i === 0 ? first : indent) + number, indent + ' '.repeat(number.length));
   }
@@ -35,6 +35,6 @@ function scalarText(reply: string | number | null): string {
   if (reply === null) return '(nil)';
   if (typeof reply === 'number') return `(integer) ${reply}`;
   if (reply === 'OK') return reply;
-  const shown = quotedBytes(beginningOf(reply, MOST_BYTES));
-  return reply.length > MOST_BYTES ? `${shown} … ${wholeNumber(reply.length)} bytes` : shown;
+  const shown = quotedBytes(beginningOf(reply, MAX_BYTES));
+  return reply.length > MAX_BYTES ? `${shown} … ${wholeNumber(reply.length)} bytes` : shown;
 }

@@ -57,7 +57,7 @@ export class ServerApi {
     return answer;
   }
 
-  figures(): Promise<unknown> {
+  stats(): Promise<unknown> {
     return this.request('/figures');
   }
 

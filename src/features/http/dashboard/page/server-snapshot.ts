@@ -2,7 +2,7 @@
 import { textOfBytes } from './byte-string.ts';
 import { CommandError, type ServerApi } from './server-api.ts';
 
-export interface ShardFigures {
+export interface ShardStats {
   readonly keys: number;
   readonly bytes: number;
   /** Counted since the start. */
@@ -14,22 +14,22 @@ export interface ShardFigures {
   readonly journalDurable: number;
 }
 
-export interface WorkerFigures {
+export interface WorkerStats {
   /** Time in which its event loop was not idle, since the start. */
   readonly busyMs: number;
   readonly clients: number;
 }
 
-export interface Figures {
+export interface Stats {
   readonly timeMs: number;
   readonly runId: string;
   /** Calls of all commands by the time that they took: the longest time of each step, and how many calls fell into it. */
   readonly latency: readonly (readonly [micros: number, calls: number])[];
-  readonly shards: readonly ShardFigures[];
-  readonly workers: readonly WorkerFigures[];
+  readonly shards: readonly ShardStats[];
+  readonly workers: readonly WorkerStats[];
 }
 
-export interface ServerSnapshot extends Figures {
+export interface ServerSnapshot extends Stats {
   readonly info: InfoFields;
 }
 
@@ -68,7 +68,7 @@ function numbersOf(text: string): Record<string, number> {
 const SECTIONS = ['replication', 'server', 'clients', 'memory', 'persistence', 'stats', 'keyspace', 'commandstats'];
 
 export async function takeSnapshot(api: ServerApi): Promise<ServerSnapshot> {
-  const [figures, [info]] = await Promise.all([api.figures() as Promise<Figures>, api.runAll([['INFO', ...SECTIONS]])]);
+  const [stats, [info]] = await Promise.all([api.stats() as Promise<Stats>, api.runAll([['INFO', ...SECTIONS]])]);
   if (info instanceof CommandError) throw info;
-  return { ...figures, info: new InfoFields(textOfBytes(String(info)) ?? String(info)) };
+  return { ...stats, info: new InfoFields(textOfBytes(String(info)) ?? String(info)) };
 }

@@ -3,13 +3,13 @@ import type { Login } from './server-api.ts';
 
 interface SignInProps {
   /** Why the last session has ended, or ''. */
-  readonly problem: string;
+  readonly failure: string;
   /** Returns what is wrong, or null. */
   readonly signIn: (login: Login) => Promise<Error | null>;
 }
 
-export function SignIn({ problem, signIn }: SignInProps) {
-  const [refusal, setRefusal] = useState(problem);
+export function SignIn({ failure, signIn }: SignInProps) {
+  const [refusal, setRefusal] = useState(failure);
   const [isBusy, setIsBusy] = useState(false);
   const password = useRef<HTMLInputElement>(null);
 

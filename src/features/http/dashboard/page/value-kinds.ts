@@ -24,8 +24,8 @@ export interface ValueKind {
   readonly count: (key: Bytes) => Command;
   /** Where the first page begins. */
   readonly first: Bytes;
-  readonly read: (key: Bytes, from: Bytes, most: number) => Command;
-  readonly parse: (reply: Reply, from: Bytes, most: number) => ValuePage;
+  readonly read: (key: Bytes, from: Bytes, max: number) => Command;
+  readonly parse: (reply: Reply, from: Bytes, max: number) => ValuePage;
   /** The column that can be changed. `read`: replies its value, to see whether somebody else has changed it. */
   readonly edit?: {
     readonly column: number;
@@ -40,8 +40,8 @@ export interface ValueKind {
 const rowsOf = (cells: Bytes[][]): ValueRow[] => cells.map((row) => ({ cells: row }));
 
 /** For types with an order: `from` is the number of the first element. */
-function ranked(cells: Bytes[][], from: Bytes, most: number): ValuePage {
-  return { rows: rowsOf(cells), next: cells.length < most ? null : String(Number(from) + most) };
+function ranked(cells: Bytes[][], from: Bytes, max: number): ValuePage {
+  return { rows: rowsOf(cells), next: cells.length < max ? null : String(Number(from) + max) };
 }
 
 /** For types that are scanned: `from` is the cursor. */
@@ -49,19 +49,19 @@ function scanned(cursor: Reply, cells: Bytes[][]): ValuePage {
   return { rows: rowsOf(cells), next: cursor === '0' ? null : String(cursor) };
 }
 
-const lastOf = (from: Bytes, most: number) => Number(from) + most - 1;
+const lastOf = (from: Bytes, max: number) => Number(from) + max - 1;
 
 const list: ValueKind = {
   columns: ['Index', 'Value'],
   element: 'element',
   count: (key) => ['LLEN', key],
   first: '0',
-  read: (key, from, most) => ['LRANGE', key, from, lastOf(from, most)],
-  parse: (reply, from, most) =>
+  read: (key, from, max) => ['LRANGE', key, from, lastOf(from, max)],
+  parse: (reply, from, max) =>
     ranked(
       (reply as Bytes[]).map((value, i) => [String(Number(from) + i), value]),
       from,
-      most,
+      max,
     ),
   edit: {
     column: 1,
@@ -76,7 +76,7 @@ const hash: ValueKind = {
   element: 'field',
   count: (key) => ['HLEN', key],
   first: '0',
-  read: (key, from, most) => ['HSCAN', key, from, 'COUNT', most],
+  read: (key, from, max) => ['HSCAN', key, from, 'COUNT', max],
   parse: (reply) => {
     const [cursor, fields] = reply as Reply[];
     return scanned(cursor, pairsOf(fields) as [Bytes, Bytes][]);
@@ -95,7 +95,7 @@ const set: ValueKind = {
   element: 'member',
   count: (key) => ['SCARD', key],
   first: '0',
-  read: (key, from, most) => ['SSCAN', key, from, 'COUNT', most],
+  read: (key, from, max) => ['SSCAN', key, from, 'COUNT', max],
   parse: (reply) => {
     const [cursor, members] = reply as [Bytes, Bytes[]];
     return scanned(
@@ -112,8 +112,8 @@ const sortedSet: ValueKind = {
   element: 'member',
   count: (key) => ['ZCARD', key],
   first: '0',
-  read: (key, from, most) => ['ZRANGE', key, from, lastOf(from, most), 'WITHSCORES'],
-  parse: (reply, from, most) => ranked(pairsOf(reply) as [Bytes, Bytes][], from, most),
+  read: (key, from, max) => ['ZRANGE', key, from, lastOf(from, max), 'WITHSCORES'],
+  parse: (reply, from, max) => ranked(pairsOf(reply) as [Bytes, Bytes][], from, max),
   edit: {
     column: 1,
     read: (key, { cells }) => ['ZSCORE', key, cells[0]],
@@ -129,12 +129,12 @@ const stream: ValueKind = {
   element: 'entry',
   count: (key) => ['XLEN', key],
   first: '+',
-  read: (key, from, most) => ['XREVRANGE', key, from, '-', 'COUNT', most],
-  parse: (reply, _from, most) => {
+  read: (key, from, max) => ['XREVRANGE', key, from, '-', 'COUNT', max],
+  parse: (reply, _from, max) => {
     const entries = reply as [Bytes, Reply][];
     const cells = entries.map(([id, fields]) => [id, fieldsText(fields)]);
     // "(": without this entry itself
-    return { rows: rowsOf(cells), next: cells.length < most ? null : `(${cells[cells.length - 1][0]}` };
+    return { rows: rowsOf(cells), next: cells.length < max ? null : `(${cells[cells.length - 1][0]}` };
   },
   remove: (key, { cells }) => ['XDEL', key, cells[0]],
 };

@@ -31,9 +31,9 @@ describe('bytes on the screen', () => {
   test('a value that is cut off does not end within a character', () => {
     const text = fc.string({ unit: 'grapheme', maxLength: 20 });
     fc.assert(
-      fc.property(text, fc.nat(40), (value, most) => {
-        const beginning = beginningOf(bytesOfText(value), most);
-        expect(beginning.length).toBeLessThanOrEqual(most);
+      fc.property(text, fc.nat(40), (value, max) => {
+        const beginning = beginningOf(bytesOfText(value), max);
+        expect(beginning.length).toBeLessThanOrEqual(max);
         expect(value.startsWith(textOfBytes(beginning)!)).toBe(true);
       }),
     );

@@ -7,14 +7,14 @@ import {
 } from '../../../../../src/features/http/dashboard/page/live-rates.ts';
 import { RANGES, SampleHistory } from '../../../../../src/features/http/dashboard/page/sample-history.ts';
 import {
-  type Figures,
   InfoFields,
   type ServerSnapshot,
+  type Stats,
 } from '../../../../../src/features/http/dashboard/page/server-snapshot.ts';
 
-function snapshot(seconds: number, info: string[], figures: Partial<Figures> = {}): ServerSnapshot {
+function snapshot(seconds: number, info: string[], stats: Partial<Stats> = {}): ServerSnapshot {
   const empty = { runId: 'a', latency: [], shards: [], workers: [] };
-  return { timeMs: seconds * 1000, ...empty, ...figures, info: new InfoFields(info.join('\r\n')) };
+  return { timeMs: seconds * 1000, ...empty, ...stats, info: new InfoFields(info.join('\r\n')) };
 }
 
 describe('what happened between two snapshots', () => {

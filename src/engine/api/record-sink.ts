@@ -1,14 +1,14 @@
 /**
- * A record is a change, written as a command that makes the same change in every replay. All takers get the same records. The journals are
- * one taker, the replication stream is another.
+ * A record is a change, written as a command that makes the same change in every replay. All sinks get the same records. The journals are
+ * one sink, the replication stream is another.
  *
- *   handler ─► CommandContext: an effect, or the command itself ─► Records ─┬─► JournalTaker ─► journals of the shards
- *                                                                           └─► other takers
+ *   handler ─► CommandContext: an effect, or the command itself ─► Records ─┬─► JournalSink ─► journals of the shards
+ *                                                                           └─► other sinks
  *
- * To add a taker, extend RecordTaker and add it to `recordTakers` (src/engine/dispatch/create-worker.ts); see README.md.
+ * To add a sink, extend RecordSink and add it to `recordSinks` (src/engine/dispatch/create-worker.ts); see README.md.
  *
- * Invariant 1: a taker gets the records of a shard in the order of execution, under the latch of that shard.
- * Invariant 2: after the first record of an operation, a taker gets only records of this operation until `publish` or `discard`.
+ * Invariant 1: a sink gets the records of a shard in the order of execution, under the latch of that shard.
+ * Invariant 2: after the first record of an operation, a sink gets only records of this operation until `publish` or `discard`.
  */
 
 import type { Args } from '../../resp/args.ts';
@@ -27,7 +27,7 @@ export interface RecordWriter {
 /** Ignores the arguments of a record. */
 export const NO_WRITER: RecordWriter = { arg() {}, argText() {}, argNumber() {}, argBig() {} };
 
-export abstract class RecordTaker {
+export abstract class RecordSink {
   /** Starts a record on keys of `ks` in database `db`. The caller writes exactly `argc` arguments. */
   abstract start(ctx: CommandContext, ks: Keyspace, db: number, argc: number): RecordWriter;
 
@@ -37,7 +37,7 @@ export abstract class RecordTaker {
   /** The operation was undone (a script that starts again): drops its records. */
   abstract discard(): void;
 
-  /** Does this taker want records of this shard? If not, none of the methods below that start or take records is called for it. */
+  /** Does this sink want records of this shard? If not, none of the methods below that start or take records is called for it. */
   wants(_shard: number): boolean {
     return true;
   }
@@ -57,21 +57,21 @@ export abstract class RecordTaker {
     return true;
   }
 
-  /** SWAPDB has been recorded, and has exchanged databases `a` and `b` of this shard. A taker that leaves out keys corrects its copy. */
+  /** SWAPDB has been recorded, and has exchanged databases `a` and `b` of this shard. A sink that leaves out keys corrects its copy. */
   swapped(_ctx: CommandContext, _ks: Keyspace, _a: number, _b: number): void {}
 
   /** The running command has ended; the operation may have more. Called only while durability rules exist. */
   endCommand(_ctx: CommandContext): void {}
 
-  /** True: the taker is too slow, and commands that write to this shard must wait. Also read without latches. The time is monotonic. */
+  /** True: the sink is too slow, and commands that write to this shard must wait. Also read without latches. The time is monotonic. */
   isBehind(_shard: number, _nowMs: number): boolean {
     return false;
   }
 
-  /** Called without latches before a command waits for `isBehind`: the taker can reduce its backlog on this thread. */
+  /** Called without latches before a command waits for `isBehind`: the sink can reduce its backlog on this thread. */
   catchUp(_shard: number): void {}
 
-  /** A long record will come later. The taker can get the memory for its bytes [start, end) now. Under the latch. */
+  /** A long record will come later. The sink can get the memory for its bytes [start, end) now. Under the latch. */
   prepare(_shard: number, _start: number, _end: number): void {}
 
   /** Before the first change of a command: do records of `bytes` bytes fit? `isEstimate`: the records may become longer. */

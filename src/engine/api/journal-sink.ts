@@ -8,10 +8,10 @@ import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 import type { Command, CommandTable } from './command.ts';
 import type { CommandContext } from './command-context.ts';
 import { DurabilityFilter } from './durability-filter.ts';
-import { RecordTaker, type RecordWriter, writeCommand } from './record-taker.ts';
+import { RecordSink, type RecordWriter, writeCommand } from './record-sink.ts';
 import { FanOut } from './records.ts';
 
-export class JournalTaker extends RecordTaker {
+export class JournalSink extends RecordSink {
   private readonly journals: readonly Journal[];
   /** Journals that have records of this operation; the first `openCount`. */
   private readonly open: Journal[] = [];

@@ -1,27 +1,27 @@
-/** `skein check` for the folder of a node: reads it as a start does, and changes nothing. */
+/** `skein check` for the directory of a node: reads it as a start does, and changes nothing. */
 import type { Files } from '../../../env/files.ts';
 import { DamageError } from '../../../storage/files/damage.ts';
 import type { CheckedFile } from '../../../storage/files/file-check.ts';
 import { readSnapshot } from './file-store.ts';
 import { scanLog } from './log-scan.ts';
-import { IDENTITY_FILE, readIdentity, regionFolder, storedRegions } from './node-identity.ts';
+import { IDENTITY_FILE, readIdentity, regionDirectory, storedRegions } from './node-identity.ts';
 import { readVote } from './vote-file.ts';
 
 function valid(path: string, line: string): CheckedFile {
-  return { path, lines: [line], problem: '', advice: '', cutTo: -1 };
+  return { path, lines: [line], errorText: '', advice: '', cutTo: -1 };
 }
 
-/** The folder has an identity. Ends at the first damage. A torn end of a log is valid: no node has acknowledged it. */
-export function* checkNodeFolder(
+/** The directory has an identity. Ends at the first damage. A torn end of a log is valid: no node has acknowledged it. */
+export function* checkNodeDirectory(
   files: Files,
-  folder: string,
+  directory: string,
   checkRdb: (path: string) => CheckedFile[],
 ): Generator<CheckedFile> {
   try {
-    const { node, group, salt } = readIdentity(files, folder)!;
-    yield valid(`${folder}/${IDENTITY_FILE}`, `Raft node ${node} of the group ${group.id}, ${group.shards} shards`);
-    for (const region of storedRegions(files, folder)) {
-      const path = regionFolder(folder, region);
+    const { node, group, salt } = readIdentity(files, directory)!;
+    yield valid(`${directory}/${IDENTITY_FILE}`, `Raft node ${node} of the group ${group.id}, ${group.shards} shards`);
+    for (const region of storedRegions(files, directory)) {
+      const path = regionDirectory(directory, region);
       const { term } = readVote(files, path).vote;
       const snapshot = readSnapshot(files, path);
       const covered = snapshot?.head.index ?? 0;
@@ -31,7 +31,7 @@ export function* checkNodeFolder(
     }
   } catch (error) {
     if (!(error instanceof DamageError)) throw error;
-    const { path, offset, problem, advice } = error;
-    yield { path, lines: [], problem: `at byte ${offset}: ${problem}`, advice, cutTo: -1 };
+    const { path, offset, errorText, advice } = error;
+    yield { path, lines: [], errorText: `at byte ${offset}: ${errorText}`, advice, cutTo: -1 };
   }
 }

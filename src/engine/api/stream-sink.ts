@@ -6,7 +6,7 @@ import type { StreamLog } from '../../storage/backlog/stream-log.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 import type { Command } from './command.ts';
 import type { CommandContext } from './command-context.ts';
-import { RecordTaker, type RecordWriter, writeCommand } from './record-taker.ts';
+import { RecordSink, type RecordWriter, writeCommand } from './record-sink.ts';
 import { StagedRecords } from './staged-records.ts';
 import { isStockPayload, mayBeForeign, putStockForm } from './stock-records.ts';
 
@@ -15,7 +15,7 @@ const EXEC = Buffer.from('*1\r\n$4\r\nEXEC\r\n');
 /** A longer argument goes to the stream from its own buffer, if possible. */
 const COPIED_BYTES = 2 ** 20;
 
-export class StreamTaker extends RecordTaker implements RecordWriter {
+export class StreamSink extends RecordSink implements RecordWriter {
   /** A script has turned replication off for its next commands (redis.set_repl). */
   isMuted = false;
   private readonly log: StreamLog;

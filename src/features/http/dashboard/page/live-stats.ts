@@ -16,11 +16,11 @@ export interface LiveState {
   /** An earlier one: tables show the average since then, because figures that jump each second cannot be read. Null at the beginning. */
   readonly before: ServerSnapshot | null;
   /** Why there are no newer figures, or null. */
-  readonly problem: Error | null;
+  readonly failure: Error | null;
 }
 
-export class LiveFigures {
-  readonly state = new Observable<LiveState>({ now: null, before: null, problem: null });
+export class LiveStats {
+  readonly state = new Observable<LiveState>({ now: null, before: null, failure: null });
   readonly history = new SampleHistory();
   private readonly api: ServerApi;
   private readonly onLoginRefused: (error: LoginError) => void;
@@ -57,7 +57,7 @@ export class LiveFigures {
       if (this.isStopped) return;
       if (error instanceof LoginError) return this.onLoginRefused(error);
       this.history.interrupt();
-      this.state.set({ ...this.state.value, problem: error instanceof Error ? error : new Error(String(error)) });
+      this.state.set({ ...this.state.value, failure: error instanceof Error ? error : new Error(String(error)) });
     }
     if (this.isStopped) return;
     const everyMs = document.hidden || this.isForbidden() ? EVERY_MS_HIDDEN : EVERY_MS;
@@ -66,8 +66,8 @@ export class LiveFigures {
 
   /** Rights seldom change, and each refusal is counted and logged by the server. */
   private isForbidden(): boolean {
-    const { problem } = this.state.value;
-    return problem instanceof CommandError && problem.isForbidden;
+    const { failure } = this.state.value;
+    return failure instanceof CommandError && failure.isForbidden;
   }
 
   private accept(now: ServerSnapshot): void {
@@ -80,6 +80,6 @@ export class LiveFigures {
     this.history.add(now);
     const before = this.recent[0] ?? null;
     this.recent = [...this.recent, now].slice(-AVERAGED);
-    this.state.set({ now, before, problem: null });
+    this.state.set({ now, before, failure: null });
   }
 }

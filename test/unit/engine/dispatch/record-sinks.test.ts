@@ -1,13 +1,13 @@
-/** A second taker of records beside the journals: what it gets, in this order, makes the same data on a server that runs it as a client's commands. */
+/** A second sink of records beside the journals: what it gets, in this order, makes the same data on a server that runs it as a client's commands. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import type { CommandContext } from '../../../../src/engine/api/command-context.ts';
-import { RecordTaker, type RecordWriter } from '../../../../src/engine/api/record-taker.ts';
+import { RecordSink, type RecordWriter } from '../../../../src/engine/api/record-sink.ts';
 import type { Keyspace } from '../../../../src/storage/keyspace/keyspace.ts';
 import { InProcess } from '../../commands/in-process.ts';
 
 /** Keeps the records of each operation as one list. */
-class Collector extends RecordTaker implements RecordWriter {
+class Collector extends RecordSink implements RecordWriter {
   readonly published: { db: number; words: Buffer[] }[][];
   private staged: { db: number; words: Buffer[] }[] = [];
 
@@ -63,17 +63,17 @@ const operation = fc.oneof(
 const SCRIPT =
   "redis.call('SET', KEYS[1], 'from a script'); redis.call('FLUSHDB'); return redis.call('SADD', KEYS[2], 'x')";
 
-function twoTakers(options: { journalled: boolean }): { server: InProcess; published: Collector['published'] } {
+function twoSinks(options: { journalled: boolean }): { server: InProcess; published: Collector['published'] } {
   const published: Collector['published'] = [];
-  const otherTakers = () => [new Collector(published)];
-  return { server: new InProcess({ ...options, shards: SHARDS, databases: 2, otherTakers }), published };
+  const otherSinks = () => [new Collector(published)];
+  return { server: new InProcess({ ...options, shards: SHARDS, databases: 2, otherSinks }), published };
 }
 
 describe('a second taker of records', () => {
   test.each([true, false])('can rebuild the data; with journals: %s', (journalled) => {
     fc.assert(
       fc.property(fc.array(operation, { maxLength: 40 }), (operations) => {
-        const { server, published } = twoTakers({ journalled });
+        const { server, published } = twoSinks({ journalled });
         for (const words of operations.flat()) server.run(...words);
         const copy = new InProcess({ shards: 1, databases: 2 });
         for (const { db, words } of published.flat()) {
@@ -87,7 +87,7 @@ describe('a second taker of records', () => {
   });
 
   test('gets one record for a command that concerns all shards; each journal gets its own', () => {
-    const { server, published } = twoTakers({ journalled: true });
+    const { server, published } = twoSinks({ journalled: true });
     server.run('FLUSHALL');
     expect(published.map((records) => records.map(({ words }) => words.join(' ')))).toEqual([['FLUSHALL']]);
     expect(server.records().map(({ shard, words }) => [shard, ...words])).toEqual(
@@ -96,7 +96,7 @@ describe('a second taker of records', () => {
   });
 
   test('gets the records of a transaction together, and none of a script that is undone and starts again', () => {
-    const { server, published } = twoTakers({ journalled: true });
+    const { server, published } = twoSinks({ journalled: true });
     for (const words of [['MULTI'], ['SET', 'a', '1'], ['SET', 'b', '2'], ['EXEC']]) server.run(...words);
     server.run('EVAL', "redis.call('SET', KEYS[1], '3'); return redis.call('SET', 'undeclared', '4')", '1', 'a');
     expect(published.map((records) => records.map(({ words }) => words.join(' ')))).toEqual([

@@ -4,39 +4,39 @@ import type { ServerContext } from '../../engine/api/session.ts';
 import { unixMsOf } from '../../engine/stats/info-source.ts';
 import type { HttpExchange } from './http-exchange.ts';
 
-export function answerFigures(exchange: HttpExchange): void {
-  exchange.sendJson(200, JSON.stringify(serverFigures(exchange.client.server)));
+export function answerStats(exchange: HttpExchange): void {
+  exchange.sendJson(200, JSON.stringify(serverStats(exchange.client.server)));
 }
 
-function serverFigures(server: ServerContext): object {
+function serverStats(server: ServerContext): object {
   const { latencyHistograms, commandStats } = server;
-  const called = server.commands.byId.filter(({ id }) => commandStats.figures(id).calls > 0);
+  const called = server.commands.byId.filter(({ id }) => commandStats.stats(id).calls > 0);
   // the dashboard itself asks for INFO each second: an idle server would seem to be slow
   const timed = called.filter(({ fullName }) => fullName !== 'info').map(({ id }) => id);
   return {
     ...{ timeMs: server.nowMs(), startedMs: unixMsOf(server, server.startedMs), runId: server.runId },
     // upper limit of each step of time in microseconds, and the calls of all commands in it, but INFO
     latency: latencyHistograms.distribution(timed),
-    workers: workerFigures(server),
-    shards: Array.from(server.spaces.keys(), (shard) => shardFigures(server, shard)),
+    workers: workerStats(server),
+    shards: Array.from(server.spaces.keys(), (shard) => shardStats(server, shard)),
   };
 }
 
-export interface WorkerFigures {
+export interface WorkerStats {
   /** Time in which its event loop was not idle. */
   busyMs: number;
   commands: number;
   clients: number;
 }
 
-export function workerFigures({ counters, clients, owners }: ServerContext): WorkerFigures[] {
+export function workerStats({ counters, clients, owners }: ServerContext): WorkerStats[] {
   const [commands, busyMs] = [counters.perThread('commandsProcessed'), counters.perThread('busyMs')];
   return Array.from({ length: Math.max(...owners.running()) + 1 }, (_, worker) => ({
     ...{ busyMs: busyMs[worker], commands: commands[worker], clients: clients.countOf(worker) },
   }));
 }
 
-export interface ShardFigures {
+export interface ShardStats {
   keys: number;
   bytes: number;
   latchWaits: number;
@@ -49,7 +49,7 @@ export interface ShardFigures {
   fileBytes: number;
 }
 
-export function shardFigures(server: ServerContext, shard: number): ShardFigures {
+export function shardStats(server: ServerContext, shard: number): ShardStats {
   const space = server.spaces[shard];
   const journal = server.journals[shard];
   let keys = 0;

@@ -18,18 +18,18 @@ export const ELSEWHERE = 'the journal is in another folder, because the setting 
 const held = new Set<net.Server>();
 
 /** Two paths to the same directory give the same name. */
-function nameOf({ parent, folder }: Pick<Place, 'parent' | 'folder'>): string {
+function nameOf({ parent, directory }: Pick<Place, 'parent' | 'directory'>): string {
   mkdirSync(parent, { recursive: true });
   const { dev, ino } = statSync(parent, { bigint: true });
-  return `skein:${dev}:${ino}:${basename(folder)}`;
+  return `skein:${dev}:${ino}:${basename(directory)}`;
 }
 
 /** Claims a place unless this process has it already. Returns null, or why it cannot. `process`: the process words. */
 export function claimOnce(process: Int32Array, place: Place, host: Host): string | null {
   const number = claimNumber(place);
   if (!process.subarray(PROCESS.claims, PROCESS.claims + CLAIMS).includes(number)) {
-    const problem = claimFolder(place, host);
-    if (problem !== null) return problem;
+    const errorText = claimDirectory(place, host);
+    if (errorText !== null) return errorText;
   }
   noteClaim(process, number);
   return null;
@@ -55,7 +55,7 @@ export function claimNumber(place: Place): number {
 }
 
 /** Claims a place until the server ends. Returns null, or why it cannot. */
-export function claimFolder(place: Pick<Place, 'parent' | 'folder'>, host: Pick<Host, 'atExit'>): string | null {
+export function claimDirectory(place: Pick<Place, 'parent' | 'directory'>, host: Pick<Host, 'atExit'>): string | null {
   if (process.platform !== 'linux') return null;
   const server = net.createServer((socket) => socket.destroy());
   server.unref();
@@ -63,7 +63,7 @@ export function claimFolder(place: Pick<Place, 'parent' | 'folder'>, host: Pick<
   server.on('error', () => {});
   server.listen(`\0${nameOf(place)}`);
   if (!server.listening)
-    return `The data in ${place.folder} are in use by another server. Stop it, or choose another dir.`;
+    return `The data in ${place.directory} are in use by another server. Stop it, or choose another dir.`;
   held.add(server);
   host.atExit(() => {
     held.delete(server);
