@@ -2,7 +2,7 @@
  * Gives a server that runs from its sources other texts for some of its modules, without a switch in the product: in the main thread and in
  * the workers, which inherit node's own options (planted-server.ts says which texts).
  *
- *   'SKEIN_PLANTED src/engine/dispatch/executor.ts'='…' node --import /absolute/path/of/test/faults/plant.ts src/main.ts
+ *   'SKEIN_PLANTED src/engine/dispatch/executor.ts'='…' node --import /absolute/path/of/test/support/plant.ts src/main.ts
  *
  * The path must be absolute, for the server changes its directory before it starts threads.
  */

@@ -73,7 +73,7 @@ export interface Forward {
   noTouch: boolean;
   /** Client-side caching: track the keys that the command reads. */
   tracks: boolean;
-  /** Shared record of the client (admin/client-records.ts). */
+  /** Shared record of the client (src/engine/stats/client-records.ts). */
   record: number;
   args: Args;
 }

@@ -31,7 +31,7 @@ export interface SaveTask {
   /** Thread number of the background thread. */
   thread: number;
   files: readonly (SaveFile | SavePipe)[];
-  /** Progress, and the request to stop, see admin/save-state.ts. */
+  /** Progress, and the request to stop, see src/engine/stats/save-state.ts. */
   saves: SharedArrayBuffer;
   /** By shard and database: table root and number of keys with a deadline when the snapshot began. */
   roots: readonly (readonly number[])[];

@@ -69,10 +69,10 @@ export interface ThreadStart {
   scripts: ScriptStoreMemory;
   /** See net/tls-store.ts. */
   tls: SharedArrayBuffer;
-  /** See cluster/topology.ts. */
+  /** See src/storage/shard/topology.ts. */
   topology: SharedArrayBuffer;
   features: FeatureMemory;
-  /** See admin/save-state.ts. */
+  /** See src/engine/stats/save-state.ts. */
   saves: SharedArrayBuffer;
   replication: ReplicationMemory;
   rings: Rings;

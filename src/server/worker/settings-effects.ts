@@ -117,7 +117,7 @@ function checkClients({ settings, journal, clients }: SettingsTargets): string |
   return `The operating system is not able to handle the specified number of clients, try with ${max}`;
 }
 
-/** The acceptor starts and ends the threads (pool/worker-pool.ts). */
+/** The acceptor starts and ends the threads (src/server/main/worker-pool.ts). */
 function checkWorkers({ settings, access, journal, clients, maxWorkers }: SettingsTargets): string | null {
   const wanted = wantedWorkers(settings.number('workers'), maxWorkers);
   if (wanted > maxWorkers) return `this server was started with max-workers ${maxWorkers}`;

@@ -47,11 +47,11 @@ export const PROCESS = {
   durabilityRules: 6,
   /** The same for the memory rules. */
   memoryRules: 9,
-  /** The data set directory that this process claimed last (data-set/folder-claim.ts), 0 = none. */
+  /** The data set directory that this process claimed last (src/server/persistence/directory-claim.ts), 0 = none. */
   claimedPlace: 7,
-  /** The work on all files of the data set that is in progress (data-set/data-set-lock.ts), 0 = none. Taken by compare-exchange. */
+  /** The work on all files of the data set that is in progress (src/server/persistence/data-set-lock.ts), 0 = none. Taken by compare-exchange. */
   dataSetTurn: 8,
-  /** 1: a thread rests, because no commands come (net/rest.ts). */
+  /** 1: a thread rests, because no commands come (src/server/threads/rest.ts). */
   resting: 10,
   /** The monotonic time in seconds that the use of keys is recorded by (keyspace/key-usage.ts). */
   usageSeconds: 13,

@@ -66,6 +66,7 @@ describeSkein('the package', () => {
     expect(readdirSync(installed).sort()).toEqual([
       'ARCHITECTURE.md',
       'CHANGELOG.md',
+      'CONTRIBUTING.md',
       'LICENSE',
       'README.md',
       'dist',
