@@ -3,7 +3,7 @@
  *
  * `npm run build` writes it into dist/, which the package ships; tests and Redis's suite start a bundle of their own, made the same way
  * (test/support/server-bundle.ts). Modules keep their place relative to each other: a thread's entry is found from the chunk that starts it.
- * Beside each file lies its source map, by which crash reports name the sources (src/server/threads/source-places.ts).
+ * Beside each file lies its source map, by which crash reports name the sources (src/server/threads/source-locations.ts).
  */
 import { mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';

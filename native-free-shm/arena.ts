@@ -368,7 +368,7 @@ export class Arena {
   }
 
   /** Address space in bytes. */
-  roomBytes(): number {
+  freeBytes(): number {
     return (this.table.length >> 2) * PAGE_BYTES;
   }
 

@@ -36,7 +36,7 @@ const GRANULE_BYTES = 16;
 const BLOCK = 0;
 const MARK = 1;
 /** Room besides a copy: its record, and growth of the table. */
-const RECORD_ROOM_BYTES = 512 * 1024;
+const RECORD_CAPACITY_BYTES = 512 * 1024;
 /** The words of the other shards are read after this many new bytes. */
 const BYTES_PER_CHECK = 16 * 1024;
 
@@ -106,16 +106,16 @@ export class BlockVersions implements CaptureSink {
     return this.file.isCapturing;
   }
 
-  hasRoom(): boolean {
-    return this.store.reserve(RECORD_ROOM_BYTES);
+  hasCapacity(): boolean {
+    return this.store.reserve(RECORD_CAPACITY_BYTES);
   }
 
-  /** Begins a reader, after `hasRoom`. `epoch`: greater than all before. `limitBytes`: for all readers and shards, from now on. */
+  /** Begins a reader, after `hasCapacity`. `epoch`: greater than all before. `limitBytes`: for all readers and shards, from now on. */
   begin(epoch: number, limitBytes: number): number {
     const { words } = this;
     if (words[WORD.table] === 0) words[WORD.table] = this.table.create();
     // the other half is for the CopyOnWriteStore, which cannot give up
-    words[WORD.limit] = Math.min(limitBytes, this.store.roomBytes() / 2);
+    words[WORD.limit] = Math.min(limitBytes, this.store.freeBytes() / 2);
     const reader = this.newRecord(epoch);
     this.link(words[WORD.newest], reader);
     this.link(reader, 0);
@@ -176,7 +176,7 @@ export class BlockVersions implements CaptureSink {
     if (reader === 0) return 0;
     const older = this.newest(id, kind);
     if (this.epochOf(older) >= this.epochOf(reader)) return 0;
-    if (bytes > words[WORD.limit] || !this.store.reserve(bytes + RECORD_ROOM_BYTES)) {
+    if (bytes > words[WORD.limit] || !this.store.reserve(bytes + RECORD_CAPACITY_BYTES)) {
       this.endAll();
       return 0;
     }

@@ -73,7 +73,7 @@ export class BroadcastPipe {
   }
 
   /** After `write` found the pipe full: blocks until a reader has read or gone, for at most `ms`. */
-  awaitRoom(ms: number): void {
+  awaitCapacity(ms: number): void {
     Atomics.wait(this.words, PROGRESS, this.progress, ms);
   }
 

@@ -30,7 +30,7 @@ const CAPTURING = 1;
 const STORED_BY_OTHERS = 2;
 const HELD_BY_OTHERS = 3;
 /** Room for a note besides the copy: the note, and growth of the table. */
-const NOTE_ROOM_BYTES = 512 * 1024;
+const NOTE_CAPACITY_BYTES = 512 * 1024;
 
 export interface CopyOnWriteMemory {
   store: ArenaMemory;
@@ -170,14 +170,14 @@ export class CopyOnWriteStore implements CaptureSink {
 
   allocated(handle: number): void {
     if (this.noteOf(handle) !== 0) return;
-    this.needRoom(0);
+    this.requireCapacity(0);
     this.addNote(handle, 0, 0);
     this.updateGauge();
   }
 
   changing(handle: number, buf: Buffer, start: number, bytes: number): void {
     if (this.noteOf(handle) !== 0) return;
-    this.needRoom(bytes);
+    this.requireCapacity(bytes);
     const copy = this.store.allocate(bytes);
     buf.copy(this.store.buf[copy >>> 26], (copy & OFFSET_MASK) << 4, start, start + bytes);
     this.addNote(handle, 0, copy);
@@ -191,7 +191,7 @@ export class CopyOnWriteStore implements CaptureSink {
   releasing(handle: number, _buf: Buffer, _start: number, bytes: number): boolean {
     const note = this.noteOf(handle);
     if (note === 0) {
-      this.needRoom(0);
+      this.requireCapacity(0);
       this.addNote(handle, HELD, 0);
       this.counts[0] += bytes;
       this.updateGauge();
@@ -208,8 +208,8 @@ export class CopyOnWriteStore implements CaptureSink {
   }
 
   /** Writes wait long before the store is full. This catches what the gate cannot foresee. */
-  private needRoom(bytes: number): void {
-    if (!this.store.reserve(bytes + NOTE_ROOM_BYTES)) throw new Error('snapshot: no room for old bytes');
+  private requireCapacity(bytes: number): void {
+    if (!this.store.reserve(bytes + NOTE_CAPACITY_BYTES)) throw new Error('snapshot: no room for old bytes');
   }
 }
 

@@ -26,13 +26,13 @@ export class DeferredCleanup {
   private items: CleanupSteps[] = [];
   /** Items that met a busy latch. */
   private busy: CleanupSteps[] = [];
-  private readonly steadyMs: () => number;
+  private readonly uptimeMs: () => number;
   private readonly soon: (run: () => void) => void;
   private isScheduled = false;
 
   /** `soon`: runs a function in the next event loop iteration. */
-  constructor(steadyMs: () => number, soon: (run: () => void) => void) {
-    this.steadyMs = steadyMs;
+  constructor(uptimeMs: () => number, soon: (run: () => void) => void) {
+    this.uptimeMs = uptimeMs;
     this.soon = soon;
   }
 
@@ -68,9 +68,9 @@ export class DeferredCleanup {
   private runSlice(): void {
     const { items } = this;
     if (items.length === 0) return;
-    const endMs = this.steadyMs() + SLICE_MS;
+    const endMs = this.uptimeMs() + SLICE_MS;
     let done = 0;
-    while (done < items.length && this.steadyMs() < endMs) {
+    while (done < items.length && this.uptimeMs() < endMs) {
       const item = items[done];
       const outcome = runSteps(item);
       if (outcome === MORE) continue;

@@ -51,7 +51,7 @@ const LOW_BITS = 0x01010101;
 const HIGH_BITS = 0x80808080 | 0;
 
 const KEY_BYTES_MASK = 0xffffff;
-const HAS_DEADLINE = 1 << 28;
+const HAS_EXPIRY = 1 << 28;
 /** Longer keys are compared by Buffer.compare. */
 const COMPARE_LOOP_LIMIT = 192;
 
@@ -200,7 +200,7 @@ export class HashTable {
     const meta = e[entryAt + 1];
     const length = end - start;
     if ((meta & KEY_BYTES_MASK) !== length) return false;
-    let word = entryAt + ((meta & HAS_DEADLINE) !== 0 ? this.laterKeyWord : this.keyWord);
+    let word = entryAt + ((meta & HAS_EXPIRY) !== 0 ? this.laterKeyWord : this.keyWord);
     if (length > COMPARE_LOOP_LIMIT) {
       const keyStart = word << 2;
       return this.arena.buf[entry >>> 26].compare(bytes, start, end, keyStart, keyStart + length) === 0;
@@ -483,7 +483,7 @@ export class HashTable {
     const level = r[at + MASK] + 1;
     const split = r[at + SPLIT];
     const bucket = level + split;
-    this.makeRoom(r, at, bucket);
+    this.ensureCapacity(r, at, bucket);
     const chains = this.chains;
     this.goTo(r, at, split);
     chains.gather();
@@ -529,10 +529,11 @@ export class HashTable {
   }
 
   /** Ensures that there is memory for the next bucket. */
-  private makeRoom(r: Int32Array, at: number, bucket: number): void {
+  private ensureCapacity(r: Int32Array, at: number, bucket: number): void {
     if (bucket < PAGE_BUCKETS) {
-      const room = r[at + FIRST_PAGE_BUCKETS];
-      if (bucket >= room) this.resizeFirstPage(r, at, Math.min(room + Math.max(room >> 1, 1), PAGE_BUCKETS));
+      const capacity = r[at + FIRST_PAGE_BUCKETS];
+      if (bucket >= capacity)
+        this.resizeFirstPage(r, at, Math.min(capacity + Math.max(capacity >> 1, 1), PAGE_BUCKETS));
     } else if ((bucket & (PAGE_BUCKETS - 1)) === 0) {
       this.addPage(r, at, bucket >>> PAGE_BUCKETS_SHIFT);
     }
@@ -554,8 +555,8 @@ export class HashTable {
 
   private addPage(r: Int32Array, at: number, pageNumber: number): void {
     const arena = this.arena;
-    const room = r[at + DIRECTORY_PAGES];
-    if (pageNumber >= room) this.growDirectory(r, at, room === 0 ? FIRST_DIRECTORY_PAGES : room * 2);
+    const capacity = r[at + DIRECTORY_PAGES];
+    if (pageNumber >= capacity) this.growDirectory(r, at, capacity === 0 ? FIRST_DIRECTORY_PAGES : capacity * 2);
     const directory = r[at + DIRECTORY];
     arena.willChange(directory);
     this.segments[directory >>> 26][((directory & OFFSET_MASK) << 2) + pageNumber] = arena.allocate(PAGE_BYTES);
@@ -564,16 +565,16 @@ export class HashTable {
   private growDirectory(r: Int32Array, at: number, pages: number): void {
     const arena = this.arena;
     const old = r[at + DIRECTORY];
-    const room = r[at + DIRECTORY_PAGES];
+    const capacity = r[at + DIRECTORY_PAGES];
     const next = arena.allocate(pages * 4);
     const to = this.segments[next >>> 26];
     const toAt = (next & OFFSET_MASK) << 2;
-    if (room === 0) {
+    if (capacity === 0) {
       to[toAt] = old;
     } else {
       const from = this.segments[old >>> 26];
       const fromAt = (old & OFFSET_MASK) << 2;
-      for (let i = 0; i < room; i++) to[toAt + i] = from[fromAt + i];
+      for (let i = 0; i < capacity; i++) to[toAt + i] = from[fromAt + i];
       arena.release(old);
     }
     r[at + DIRECTORY] = next;

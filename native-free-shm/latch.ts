@@ -159,7 +159,7 @@ export class Latch {
     const { words, index } = this;
     Atomics.store(words, index + WANTED, 0);
     if (this.held()) Atomics.or(words, index, WAITERS);
-    else this.ringWaiting();
+    else this.wakeWaiting();
   }
 
   private spin(maxMicros: number): boolean {
@@ -184,10 +184,10 @@ export class Latch {
     if ((word & HOLDER_MASK) !== this.me) {
       throw new Error(`latch at word ${this.index}: released by thread ${this.me}, held by ${word & HOLDER_MASK}`);
     }
-    this.ringWaiting();
+    this.wakeWaiting();
   }
 
-  private ringWaiting(): void {
+  private wakeWaiting(): void {
     const { words, index, doorbells } = this;
     for (let half = 0; half < 2; half++) {
       if (Atomics.load(words, index + WAITING + half) === 0) continue;

@@ -14,7 +14,7 @@ import {
   SEGMENT_LEAD_BYTES,
   SLAB_BYTES,
 } from './arena-layout.ts';
-import { HEAP_ROOT_FIELDS } from './deadline-heap.ts';
+import { HEAP_ROOT_FIELDS } from './expiry-heap.ts';
 import { HalfSipHash } from './half-siphash.ts';
 import { BUCKET_FIELDS, HashTable, ROOT_FIELDS } from './hash-table.ts';
 import { CLASS_BLOCKS, CLASS_BYTES, CLASS_COUNT, MAX_SMALL_BYTES } from './size-classes.ts';
@@ -25,7 +25,7 @@ export const LAYOUT_VERSION = 1;
 
 const KEY_BYTES = 16;
 const ENTRY_HEADER_BYTES = 16;
-const ENTRY_HEADER_BYTES_WITH_DEADLINE = 28;
+const ENTRY_HEADER_BYTES_WITH_EXPIRY = 28;
 const HEAP_NODE_BYTES = 12;
 /** Start of one whole level of the table; the index is largest in the middle of a level. */
 const LEVEL_START = 9 * 2 ** 14;
@@ -73,10 +73,10 @@ function budgetTable(): string {
   const index = indexBudget();
   const rows = [8, 64, 256].map((valueBytes) => {
     const block = arena.blockBytes(arena.allocate(ENTRY_HEADER_BYTES + KEY_BYTES + valueBytes));
-    const withDeadline = arena.blockBytes(arena.allocate(ENTRY_HEADER_BYTES_WITH_DEADLINE + KEY_BYTES + valueBytes));
+    const withExpiry = arena.blockBytes(arena.allocate(ENTRY_HEADER_BYTES_WITH_EXPIRY + KEY_BYTES + valueBytes));
     const all = (index.mean + block).toFixed(1);
     const max = (index.max + block).toFixed(1);
-    return `| ${valueBytes} | ${block} | ${all} | ${max} | ${withDeadline} | ${(index.mean + withDeadline + HEAP_NODE_BYTES).toFixed(1)} |`;
+    return `| ${valueBytes} | ${block} | ${all} | ${max} | ${withExpiry} | ${(index.mean + withExpiry + HEAP_NODE_BYTES).toFixed(1)} |`;
   });
   return [
     `Index per key: ${index.mean.toFixed(2)} bytes on average while the table grows, ${index.max.toFixed(2)} at most (measured`,
@@ -136,7 +136,7 @@ ${sizeClassTable()}
 | word | name | meaning |
 |---|---|---|
 | 0 | hash | HalfSipHash-1-3 of the key |
-| 1 | meta | bits 0..23 bytes of the key; bit 28: the key starts at byte ${ENTRY_HEADER_BYTES_WITH_DEADLINE} instead of ${ENTRY_HEADER_BYTES} |
+| 1 | meta | bits 0..23 bytes of the key; bit 28: the key starts at byte ${ENTRY_HEADER_BYTES_WITH_EXPIRY} instead of ${ENTRY_HEADER_BYTES} |
 
 The rest of an entry belongs to its user; for keys see src/storage/keyspace/entry.ts.
 

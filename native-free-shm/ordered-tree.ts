@@ -4,7 +4,7 @@
  *
  *   root (32 bytes)      count, top node, height, first and last leaf, numbers of nodes                  TREE_ROOT_FIELDS
  *   inner (1024 bytes)   | n - - - | 50 first keys f64 | 50 first entries | 50 child handles | 50 element counts |
- *   leaf (768 bytes)     | n room previous next | `room` keys f64 | `room` entries |      room 62; a single leaf starts at 4
+ *   leaf (768 bytes)     | n room previous next | `capacity` keys f64 | `capacity` entries |      room 62; a single leaf starts at 4
  *
  *   12 bytes per element in a full leaf; 12.7 in total after ascending or descending inserts (a split at an end of the tree leaves
  *   the full node full), about 18.5 after random ones.
@@ -23,34 +23,34 @@
  */
 import { checkTree } from './tree-check.ts';
 import {
+  CAPACITY,
   CHILDREN,
   COUNT,
   COUNTS,
   FILLED,
+  FIRST_CAPACITY,
   FIRST_LEAF,
-  FIRST_ROOM,
   FIRSTS,
   HEADER_F64,
   HEADER_WORDS,
   HEIGHT,
   INNER_BYTES,
+  INNER_CAPACITY,
   INNER_HALF,
   INNER_MERGE,
-  INNER_ROOM,
   INNERS,
   LAST_LEAF,
   LEAF_BYTES,
+  LEAF_CAPACITY,
   LEAF_HALF,
   LEAF_MERGE,
-  LEAF_ROOM,
   LEAVES,
   MAX_HEIGHT,
   NEXT,
   PREVIOUS,
-  ROOM,
   ROOT_BYTES,
-  SECOND_ROOM,
-  THIRD_ROOM,
+  SECOND_CAPACITY,
+  THIRD_CAPACITY,
   TOP,
   TreeNodes,
 } from './tree-nodes.ts';
@@ -115,8 +115,8 @@ export class OrderedTree extends TreeNodes {
     this.addToCounts(1);
     const at = (leaf & OFFSET_MASK) << 2;
     const words = i32[leaf >>> 26];
-    if (words[at + FILLED] === words[at + ROOM]) {
-      if (words[at + ROOM] === LEAF_ROOM) {
+    if (words[at + FILLED] === words[at + CAPACITY]) {
+      if (words[at + CAPACITY] === LEAF_CAPACITY) {
         this.splitLeaf(root, leaf, place, key, entry);
         return;
       }
@@ -157,7 +157,7 @@ export class OrderedTree extends TreeNodes {
       return entry;
     }
     if (place === 0) {
-      const first = words[at + HEADER_WORDS + words[at + ROOM] * 2];
+      const first = words[at + HEADER_WORDS + words[at + CAPACITY] * 2];
       this.setFirsts(this.depth - 1, this.f64[leaf >>> 26][(at >> 1) + HEADER_F64], first);
     }
     if (words[at + FILLED] <= LEAF_HALF) this.mergeUpwards(r, rootAt, this.depth);
@@ -172,7 +172,7 @@ export class OrderedTree extends TreeNodes {
     const words = this.i32[leaf >>> 26];
     const at = (leaf & OFFSET_MASK) << 2;
     this.arena.willChange(leaf);
-    words[at + HEADER_WORDS + words[at + ROOM] * 2 + place] = entry;
+    words[at + HEADER_WORDS + words[at + CAPACITY] * 2 + place] = entry;
     if (place === 0) this.setFirsts(this.depth - 1, this.f64[leaf >>> 26][(at >> 1) + HEADER_F64], entry);
   }
 
@@ -342,13 +342,13 @@ export class OrderedTree extends TreeNodes {
     this.keys = this.f64[leaf >>> 26];
     this.keysAt = (at >> 1) + HEADER_F64;
     this.entries = words;
-    this.entriesAt = at + HEADER_WORDS + words[at + ROOM] * 2;
+    this.entriesAt = at + HEADER_WORDS + words[at + CAPACITY] * 2;
   }
 
   // ---- growth
 
   private openFirstLeaf(r: Int32Array, rootAt: number): number {
-    const leaf = this.newLeaf(FIRST_ROOM);
+    const leaf = this.newLeaf(FIRST_CAPACITY);
     r[rootAt + TOP] = leaf;
     r[rootAt + FIRST_LEAF] = leaf;
     r[rootAt + LAST_LEAF] = leaf;
@@ -358,10 +358,12 @@ export class OrderedTree extends TreeNodes {
   }
 
   private growOnlyLeaf(r: Int32Array, rootAt: number, leaf: number): number {
-    const room = this.i32[leaf >>> 26][((leaf & OFFSET_MASK) << 2) + ROOM];
-    const wide = this.newLeaf(room < SECOND_ROOM ? SECOND_ROOM : room < THIRD_ROOM ? THIRD_ROOM : LEAF_ROOM);
-    this.copyElements(leaf, 0, room, wide, 0);
-    this.i32[wide >>> 26][((wide & OFFSET_MASK) << 2) + FILLED] = room;
+    const capacity = this.i32[leaf >>> 26][((leaf & OFFSET_MASK) << 2) + CAPACITY];
+    const wide = this.newLeaf(
+      capacity < SECOND_CAPACITY ? SECOND_CAPACITY : capacity < THIRD_CAPACITY ? THIRD_CAPACITY : LEAF_CAPACITY,
+    );
+    this.copyElements(leaf, 0, capacity, wide, 0);
+    this.i32[wide >>> 26][((wide & OFFSET_MASK) << 2) + FILLED] = capacity;
     this.arena.release(leaf);
     r[rootAt + TOP] = wide;
     r[rootAt + FIRST_LEAF] = wide;
@@ -372,19 +374,19 @@ export class OrderedTree extends TreeNodes {
   /** Splits a full leaf for a new element at `place`; at an end of the tree the full leaf stays full. */
   private splitLeaf(root: number, leaf: number, place: number, key: number, entry: number): void {
     const { arena, i32 } = this;
-    const right = this.newLeaf(LEAF_ROOM);
+    const right = this.newLeaf(LEAF_CAPACITY);
     const words = i32[leaf >>> 26];
     const at = (leaf & OFFSET_MASK) << 2;
     const rightWords = i32[right >>> 26];
     const rightAt = (right & OFFSET_MASK) << 2;
     const next = words[at + NEXT];
-    const isAscending = next === 0 && place === LEAF_ROOM;
+    const isAscending = next === 0 && place === LEAF_CAPACITY;
     const isDescending = words[at + PREVIOUS] === 0 && place === 0;
-    const keep = isAscending ? LEAF_ROOM : isDescending ? 0 : LEAF_HALF;
-    this.copyElements(leaf, keep, LEAF_ROOM, right, 0);
+    const keep = isAscending ? LEAF_CAPACITY : isDescending ? 0 : LEAF_HALF;
+    this.copyElements(leaf, keep, LEAF_CAPACITY, right, 0);
     arena.willChange(leaf);
     words[at + FILLED] = keep;
-    rightWords[rightAt + FILLED] = LEAF_ROOM - keep;
+    rightWords[rightAt + FILLED] = LEAF_CAPACITY - keep;
     words[at + NEXT] = right;
     rightWords[rightAt + PREVIOUS] = leaf;
     rightWords[rightAt + NEXT] = next;
@@ -397,7 +399,7 @@ export class OrderedTree extends TreeNodes {
       i32[next >>> 26][((next & OFFSET_MASK) << 2) + PREVIOUS] = right;
     }
     r[rootAt + LEAVES]++;
-    if (place > keep || place === LEAF_ROOM) this.putElement(right, place - keep, key, entry);
+    if (place > keep || place === LEAF_CAPACITY) this.putElement(right, place - keep, key, entry);
     else this.putElement(leaf, place, key, entry);
     if (place === 0) this.setFirsts(this.depth - 1, key, entry);
     this.addChild(r, rootAt, leaf, right, isAscending, isDescending);
@@ -421,15 +423,15 @@ export class OrderedTree extends TreeNodes {
       const slot = pathAt[depth] + 1;
       arena.willChange(node);
       words[at + COUNTS + slot - 1] = this.elementsOf(left, height);
-      if (words[at + FILLED] < INNER_ROOM) {
+      if (words[at + FILLED] < INNER_CAPACITY) {
         this.putChild(node, slot, right, height);
         return;
       }
       const sibling = arena.allocate(INNER_BYTES);
       r[rootAt + INNERS]++;
-      const keep = isAscending ? INNER_ROOM : isDescending ? 1 : INNER_HALF;
+      const keep = isAscending ? INNER_CAPACITY : isDescending ? 1 : INNER_HALF;
       this.moveChildren(node, keep, sibling);
-      if (slot > keep || slot === INNER_ROOM) this.putChild(sibling, slot - keep, right, height);
+      if (slot > keep || slot === INNER_CAPACITY) this.putChild(sibling, slot - keep, right, height);
       else this.putChild(node, slot, right, height);
       left = node;
       right = sibling;

@@ -138,7 +138,8 @@ export class RingWriter {
     const need = recordBytes(payloadBytes);
     const toEnd = this.capacityBytes - (this.head & this.mask);
     const needWithPad = need <= toEnd ? need : need + toEnd;
-    if (this.capacityBytes - ((this.head - this.seenTail) | 0) < needWithPad && !this.findRoom(needWithPad)) return -1;
+    if (this.capacityBytes - ((this.head - this.seenTail) | 0) < needWithPad && !this.findCapacity(needWithPad))
+      return -1;
     let at = this.head & this.mask;
     if (need > toEnd) {
       this.words[at >> 2] = toEnd - HEADER_BYTES;
@@ -151,7 +152,7 @@ export class RingWriter {
     return at + HEADER_BYTES;
   }
 
-  private findRoom(need: number): boolean {
+  private findCapacity(need: number): boolean {
     const { control, capacityBytes } = this;
     this.seenTail = Atomics.load(control, TAIL);
     if (capacityBytes - ((this.head - this.seenTail) | 0) >= need) return true;

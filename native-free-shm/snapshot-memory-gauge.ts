@@ -40,7 +40,7 @@ export class SnapshotMemoryGauge {
   }
 
   /** Is less than three quarters of the bound in use, or is there no bound? */
-  hasRoom(): boolean {
+  hasCapacity(): boolean {
     const bound = Atomics.load(this.words, this.at + BOUND);
     return bound === 0 || Atomics.load(this.words, this.at + USED) < bound * 0.75;
   }

@@ -1,6 +1,7 @@
 /** Throws on a broken invariant of an OrderedTree (ordered-tree.ts). For tests and DEBUG. */
 import type { Arena } from './arena.ts';
 import {
+  CAPACITY,
   CHILDREN,
   COUNT,
   COUNTS,
@@ -10,13 +11,12 @@ import {
   HEADER_F64,
   HEADER_WORDS,
   HEIGHT,
-  INNER_ROOM,
+  INNER_CAPACITY,
   INNERS,
   LAST_LEAF,
   LEAVES,
   NEXT,
   PREVIOUS,
-  ROOM,
   TOP,
 } from './tree-nodes.ts';
 
@@ -64,13 +64,13 @@ class TreeCheck {
   }
 
   private entry(leaf: number, slot: number): number {
-    return this.word(leaf, HEADER_WORDS + this.word(leaf, ROOM) * 2 + slot);
+    return this.word(leaf, HEADER_WORDS + this.word(leaf, CAPACITY) * 2 + slot);
   }
 
   /** Checks a node and everything below it; returns the number of elements. */
   private node(node: number, height: number): number {
     const filled = this.word(node, FILLED);
-    if (filled < 1 || filled > (height === 0 ? this.word(node, ROOM) : INNER_ROOM))
+    if (filled < 1 || filled > (height === 0 ? this.word(node, CAPACITY) : INNER_CAPACITY))
       throw new Error(`tree: node ${node} has ${filled} slots`);
     return height === 0 ? this.leaf(node, filled) : this.inner(node, filled, height);
   }

@@ -15,27 +15,27 @@ export const ROOT_BYTES = 32;
 
 /** Number of elements of a leaf, or children of an inner node. */
 export const FILLED = 0;
-export const ROOM = 1;
+export const CAPACITY = 1;
 export const PREVIOUS = 2;
 export const NEXT = 3;
 export const HEADER_WORDS = 4;
 export const HEADER_F64 = 2;
-export const LEAF_ROOM = 62;
+export const LEAF_CAPACITY = 62;
 export const LEAF_HALF = 31;
 export const LEAF_MERGE = 46;
 export const LEAF_BYTES = 768;
 /** Rooms of a single leaf: blocks of 64, 160, 384 and 768 bytes. */
-export const FIRST_ROOM = 4;
-export const SECOND_ROOM = 12;
-export const THIRD_ROOM = 30;
+export const FIRST_CAPACITY = 4;
+export const SECOND_CAPACITY = 12;
+export const THIRD_CAPACITY = 30;
 
-export const INNER_ROOM = 50;
+export const INNER_CAPACITY = 50;
 export const INNER_HALF = 25;
 export const INNER_MERGE = 37;
 export const INNER_BYTES = 1024;
-export const FIRSTS = HEADER_WORDS + INNER_ROOM * 2;
-export const CHILDREN = FIRSTS + INNER_ROOM;
-export const COUNTS = CHILDREN + INNER_ROOM;
+export const FIRSTS = HEADER_WORDS + INNER_CAPACITY * 2;
+export const CHILDREN = FIRSTS + INNER_CAPACITY;
+export const COUNTS = CHILDREN + INNER_CAPACITY;
 
 /** Two neighbours have more than 37 of 50 slots filled, so a level has at most 1 / 18 of the nodes below it, plus one. */
 export const MAX_HEIGHT = 16;
@@ -138,7 +138,7 @@ export class TreeNodes {
     const at = (leaf & OFFSET_MASK) << 2;
     const keys = this.f64[leaf >>> 26];
     const keysAt = (at >> 1) + HEADER_F64;
-    const entriesAt = at + HEADER_WORDS + words[at + ROOM] * 2;
+    const entriesAt = at + HEADER_WORDS + words[at + CAPACITY] * 2;
     let low = 0;
     let high = words[at + FILLED];
     while (low < high) {
@@ -159,7 +159,7 @@ export class TreeNodes {
     const words = this.i32[leaf >>> 26];
     const at = (leaf & OFFSET_MASK) << 2;
     if (place >= words[at + FILLED] || this.f64[leaf >>> 26][(at >> 1) + HEADER_F64 + place] !== key) return false;
-    return this.tie.compare(words[at + HEADER_WORDS + words[at + ROOM] * 2 + place]) === 0;
+    return this.tie.compare(words[at + HEADER_WORDS + words[at + CAPACITY] * 2 + place]) === 0;
   }
 
   /** Adds `change` to the counts of the path. */
@@ -189,15 +189,15 @@ export class TreeNodes {
     const words = this.i32[node >>> 26];
     const at = (node & OFFSET_MASK) << 2;
     this.firstKey = this.f64[node >>> 26][(at >> 1) + HEADER_F64];
-    this.firstEntry = words[height === 0 ? at + HEADER_WORDS + words[at + ROOM] * 2 : at + FIRSTS];
+    this.firstEntry = words[height === 0 ? at + HEADER_WORDS + words[at + CAPACITY] * 2 : at + FIRSTS];
   }
 
-  protected newLeaf(room: number): number {
-    const leaf = this.arena.allocate((HEADER_WORDS + room * 3) * 4);
+  protected newLeaf(capacity: number): number {
+    const leaf = this.arena.allocate((HEADER_WORDS + capacity * 3) * 4);
     const words = this.i32[leaf >>> 26];
     const at = (leaf & OFFSET_MASK) << 2;
     words[at + FILLED] = 0;
-    words[at + ROOM] = room;
+    words[at + CAPACITY] = capacity;
     words[at + PREVIOUS] = 0;
     words[at + NEXT] = 0;
     return leaf;
@@ -264,12 +264,12 @@ export class TreeNodes {
     const at = (from & OFFSET_MASK) << 2;
     const keys = this.f64[from >>> 26];
     const keysAt = (at >> 1) + HEADER_F64;
-    const entriesAt = at + HEADER_WORDS + words[at + ROOM] * 2;
+    const entriesAt = at + HEADER_WORDS + words[at + CAPACITY] * 2;
     const toWords = this.i32[to >>> 26];
     const toAt = (to & OFFSET_MASK) << 2;
     const toKeys = this.f64[to >>> 26];
     const toKeysAt = (toAt >> 1) + HEADER_F64 + toStart - start;
-    const toEntriesAt = toAt + HEADER_WORDS + toWords[toAt + ROOM] * 2 + toStart - start;
+    const toEntriesAt = toAt + HEADER_WORDS + toWords[toAt + CAPACITY] * 2 + toStart - start;
     for (let i = start; i < end; i++) {
       toKeys[toKeysAt + i] = keys[keysAt + i];
       toWords[toEntriesAt + i] = words[entriesAt + i];
@@ -281,7 +281,7 @@ export class TreeNodes {
     const at = (leaf & OFFSET_MASK) << 2;
     const keys = this.f64[leaf >>> 26];
     const keysAt = (at >> 1) + HEADER_F64;
-    const entriesAt = at + HEADER_WORDS + words[at + ROOM] * 2;
+    const entriesAt = at + HEADER_WORDS + words[at + CAPACITY] * 2;
     this.arena.willChange(leaf);
     for (let i = words[at + FILLED]; i > place; i--) {
       keys[keysAt + i] = keys[keysAt + i - 1];
@@ -297,7 +297,7 @@ export class TreeNodes {
     const at = (leaf & OFFSET_MASK) << 2;
     const keys = this.f64[leaf >>> 26];
     const keysAt = (at >> 1) + HEADER_F64;
-    const entriesAt = at + HEADER_WORDS + words[at + ROOM] * 2;
+    const entriesAt = at + HEADER_WORDS + words[at + CAPACITY] * 2;
     const entry = words[entriesAt + place];
     this.arena.willChange(leaf);
     const last = --words[at + FILLED];

@@ -4,7 +4,7 @@ import type { BlockView } from './block-view.ts';
 const COUNT = 0;
 const FIRST_LEAF = 3;
 const FILLED = 0;
-const ROOM = 1;
+const CAPACITY = 1;
 const NEXT = 3;
 const HEADER_WORDS = 4;
 
@@ -45,7 +45,7 @@ export class TreeWalk {
       if (index < i32[at + FILLED]) {
         this.index = index + 1;
         this.key = blocks.view.getFloat64(blocks.byte + (HEADER_WORDS << 2) + (index << 3), true);
-        return i32[at + HEADER_WORDS + (i32[at + ROOM] << 1) + index];
+        return i32[at + HEADER_WORDS + (i32[at + CAPACITY] << 1) + index];
       }
       this.leaf = i32[at + NEXT];
       this.index = 0;

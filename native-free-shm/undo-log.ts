@@ -56,7 +56,7 @@ export class UndoLog implements CaptureSink {
 
   constructor(arena: Arena) {
     this.arena = arena;
-    this.makeRoom(FIRST_NOTES);
+    this.ensureCapacity(FIRST_NOTES);
     this.makeCopies(FIRST_COPIES);
   }
 
@@ -122,13 +122,13 @@ export class UndoLog implements CaptureSink {
     this.snapshot = null;
     if (this.longCopies.size > 0) this.longCopies.clear();
     if (this.copies.length > KEPT_COPIES) this.makeCopies(FIRST_COPIES);
-    if (this.handles.length > KEPT_NOTES) this.makeRoom(FIRST_NOTES);
+    if (this.handles.length > KEPT_NOTES) this.ensureCapacity(FIRST_NOTES);
   }
 
   // ---- notes
 
   /** Room for `notes` notes; existing ones stay. */
-  private makeRoom(notes: number): void {
+  private ensureCapacity(notes: number): void {
     const { count, handles, states, places, lengths, linePlaces, lineLengths } = this;
     this.handles = new Int32Array(notes);
     this.states = new Uint8Array(notes);
@@ -168,7 +168,7 @@ export class UndoLog implements CaptureSink {
     let slot = this.slotFor(handle);
     if (this.slots[slot] !== 0) return this.slots[slot] - 1;
     if (this.count === this.handles.length) {
-      this.makeRoom(this.count * 2);
+      this.ensureCapacity(this.count * 2);
       slot = this.slotFor(handle);
     }
     const note = this.count++;

@@ -47,8 +47,8 @@ if (typeof process.execve === 'function') {
   if (opener !== null) process.execve(opener.path, opener.args, { ...env, ...wanted, ...opener.env });
   if (Object.keys(wanted).length > 0) process.execve(process.execPath, args, { ...env, ...wanted });
 }
-const { startWithYoungRoom } = await import('./env/compiler.ts');
-startWithYoungRoom();
+const { enlargeYoungGeneration } = await import('./env/compiler.ts');
+enlargeYoungGeneration();
 const { findModulesByPath } = await import('./env/source-modules.ts');
 findModulesByPath(import.meta.filename);
 // for systems on which a process cannot start over

@@ -9,7 +9,7 @@
  */
 import { Arena, createArenaMemory } from '../../native-free-shm/arena.ts';
 import { copyInto, equalBytes } from '../../native-free-shm/bytes.ts';
-import { DeadlineHeap } from '../../native-free-shm/deadline-heap.ts';
+import { ExpiryHeap } from '../../native-free-shm/expiry-heap.ts';
 import { HalfSipHash } from '../../native-free-shm/half-siphash.ts';
 import { HashTable } from '../../native-free-shm/hash-table.ts';
 
@@ -151,7 +151,7 @@ function changes(): void {
 }
 
 function deadlines(): void {
-  const heap = new DeadlineHeap(arena, 3);
+  const heap = new ExpiryHeap(arena, 3);
   const heapRoot = heap.create();
   const start = performance.now();
   for (let i = 0; i < keys; i++) heap.push(heapRoot, 1e12 + i, entries[order[i]]);

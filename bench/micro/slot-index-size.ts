@@ -1,5 +1,5 @@
 /** Bytes per key of the index by hash slot, for a node with two shards and a third of the slots: `node bench/micro/slot-index-size.ts`. */
-import { NO_DEADLINE } from '../../src/storage/keyspace/entry.ts';
+import { NO_EXPIRY } from '../../src/storage/keyspace/entry.ts';
 import { SLOTS, slotOf } from '../../src/storage/keyspace/slot.ts';
 import { ShardAccess } from '../../src/storage/shard/shard-access.ts';
 import { createSharedMemory } from '../../src/storage/shard/shared-memory.ts';
@@ -18,7 +18,7 @@ for (const size of SIZES) {
     const slot = slotOf(key, 0, key.length);
     if (slot >= SLOTS / 3) continue;
     const ks = spaces[shardOfSlot[slot]];
-    ks.setString(0, ks.hasher.hash(key, 0, key.length), key, 0, key.length, key, 0, 1, NO_DEADLINE, 0);
+    ks.setString(0, ks.hasher.hash(key, 0, key.length), key, 0, key.length, key, 0, 1, NO_EXPIRY, 0);
     keys++;
   }
   const bytes = spaces.reduce((sum, ks) => sum + ks.slots!.bytes, 0);

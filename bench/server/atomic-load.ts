@@ -176,11 +176,11 @@ class Subscribers {
 
   private count(subscriber: number, buf: Uint8Array, bytes: number): void {
     this.delivered += bytes;
-    if (subscriber === 0) this.readStamps(buf, bytes);
+    if (subscriber === 0) this.readPositions(buf, bytes);
     if (this.delivered === this.plan.messages * this.plan.subscribers * this.size) this.all.resolve();
   }
 
-  private readStamps(buf: Uint8Array, bytes: number): void {
+  private readPositions(buf: Uint8Array, bytes: number): void {
     const now = performance.now();
     this.first = Buffer.concat([this.first, buf.subarray(0, bytes)]);
     let at = 0;

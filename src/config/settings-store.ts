@@ -17,7 +17,7 @@ import { Refusal } from './settings-codec.ts';
 import {
   enumWord,
   INDEX,
-  numberPlaces,
+  numberCount,
   SETTINGS,
   type SettingName,
   settingByName,
@@ -64,7 +64,7 @@ export class SettingsStore {
   ): SettingsMemory {
     const memory: SettingsMemory = {
       control: new SharedArrayBuffer(8),
-      values: new SharedArrayBuffer(numberPlaces() * 8),
+      values: new SharedArrayBuffer(numberCount() * 8),
       texts: sparseBytes(TEXT_BYTES),
       count: SETTINGS.length,
       configFile,

@@ -79,7 +79,7 @@ export function settingNames(): string[] {
  */
 export const INDEX = index as Record<SettingName, number>;
 /** Returns the length of the store's `values`. */
-export function numberPlaces(): number {
+export function numberCount(): number {
   return places;
 }
 /** Index of a text in the store. */

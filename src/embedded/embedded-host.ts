@@ -13,7 +13,7 @@ import { type Host, type ProcessEvents, ServerEndedError, type Timer } from '../
 const { setTimeout, clearTimeout, setImmediate } = globalThis;
 const { timeOrigin } = performance;
 const wallNow = Date.now;
-const steadyNow = performance.now.bind(performance);
+const uptimeNow = performance.now.bind(performance);
 
 /** What an empty server uses; it takes only address space. */
 const WEIGHT_BYTES = 4 * 2 ** 20;
@@ -59,8 +59,8 @@ export class EmbeddedHost implements Host {
 
   readonly clock: Clock = {
     wallMs: () => wallNow() + this.advancedMs,
-    steadyMs: () => steadyNow() + this.advancedMs,
-    monotonicMs: () => Math.floor(timeOrigin + steadyNow() + this.advancedMs),
+    uptimeMs: () => uptimeNow() + this.advancedMs,
+    monotonicMs: () => Math.floor(timeOrigin + uptimeNow() + this.advancedMs),
   };
 
   readonly nowMicros = microsecondClock(this.clock);
@@ -70,7 +70,7 @@ export class EmbeddedHost implements Host {
     // a command that a client of this thread has sent already begins before
     await turns(TURNS_OF_A_REQUEST);
     this.advancedMs += ms;
-    const nowMs = this.clock.steadyMs();
+    const nowMs = this.clock.uptimeMs();
     const due = [...this.waiting].filter(({ dueMs }) => dueMs <= nowMs).sort((a, b) => a.dueMs - b.dueMs);
     for (const timer of due) if (this.waiting.has(timer)) timer.fire();
     // maintenance continues in the next iterations
@@ -90,7 +90,7 @@ export class EmbeddedHost implements Host {
     };
     const timer = setTimeout(fire, ms);
     const waiting: Waiting = {
-      dueMs: this.clock.steadyMs() + ms,
+      dueMs: this.clock.uptimeMs() + ms,
       fire,
       close: () => {
         clearTimeout(timer);

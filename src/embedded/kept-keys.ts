@@ -8,7 +8,7 @@
 import { Args } from '../resp/args.ts';
 import { underAllLatchesSoon } from '../server/threads/all-latches.ts';
 import type { WorkerThread } from '../server/worker/worker-thread.ts';
-import { NO_DEADLINE } from '../storage/keyspace/entry.ts';
+import { NO_EXPIRY } from '../storage/keyspace/entry.ts';
 import { payloadOf } from '../storage/keyspace/rdb-payload.ts';
 import { type DirectCommand, directCommand, runDirectly } from './direct-commands.ts';
 import type { ServerSnapshot } from './program-api.ts';
@@ -66,13 +66,13 @@ export async function keepKeys({ access, host }: WorkerThread): Promise<KeptKeys
     for (const space of access.spaces)
       for (let db = 0; db < space.databases; db++)
         space.forEach(db, (h) => {
-          const deadline = space.deadlineOf(h);
-          if (deadline !== NO_DEADLINE && deadline <= nowMs) return;
+          const expiry = space.expiryOf(h);
+          if (expiry !== NO_EXPIRY && expiry <= nowMs) return;
           places.push(db);
           space.key(h);
           add(Buffer.from(space.kBuf.subarray(space.kStart, space.kEnd)));
           // relative: the key will live as long as it has to live now
-          add(Buffer.from(String(deadline === NO_DEADLINE ? 0 : deadline - nowMs)));
+          add(Buffer.from(String(expiry === NO_EXPIRY ? 0 : expiry - nowMs)));
           const { buf, pos } = payloadOf(space, h, false, 'skein');
           add(Buffer.from(buf.subarray(0, pos)));
         });

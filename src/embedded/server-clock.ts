@@ -21,27 +21,27 @@ export class AdvancingClock implements ServerClock {
   async advance(ms: number): Promise<void> {
     if (!(ms >= 0)) throw new RangeError(`Time cannot advance by ${ms} ms`);
     await this.host.advance(ms);
-    let deadlines = this.deadlines();
+    let expiries = this.expiries();
     for (let idle = 0; idle < IDLE_ITERATIONS && this.hasExpiredKeys(); idle++) {
       await nextIteration();
-      const left = this.deadlines();
-      if (left !== deadlines) idle = 0;
-      deadlines = left;
+      const left = this.expiries();
+      if (left !== expiries) idle = 0;
+      expiries = left;
     }
   }
 
   private hasExpiredKeys(): boolean {
     const nowMs = this.now();
     return this.worker.access.spaces.some((space) =>
-      Array.from({ length: space.databases }).some((_, db) => space.deadlines.firstDeadline(db) <= nowMs),
+      Array.from({ length: space.databases }).some((_, db) => space.expiries.firstExpiry(db) <= nowMs),
     );
   }
 
   /** Number of keys that will expire. */
-  private deadlines(): number {
+  private expiries(): number {
     let sum = 0;
     for (const space of this.worker.access.spaces)
-      for (let db = 0; db < space.databases; db++) sum += space.deadlines.count(db);
+      for (let db = 0; db < space.databases; db++) sum += space.expiries.count(db);
     return sum;
   }
 }

@@ -6,7 +6,7 @@ export interface Clock {
   /** Unix time in ms; may jump. */
   wallMs(): number;
   /** Milliseconds since some start; never runs backwards. */
-  steadyMs(): number;
+  uptimeMs(): number;
   /**
    * The steady time in whole ms, counted on from the unix time at which the process began. It is the same in all threads and never 0. Use it
    * for timeouts and ages, and never show it as a date: it does not follow when the system clock is set.
@@ -18,16 +18,16 @@ const ORIGIN_MS = performance.timeOrigin;
 
 export const systemClock: Clock = {
   wallMs: () => Date.now(),
-  steadyMs: () => performance.now(),
+  uptimeMs: () => performance.now(),
   monotonicMs: () => Math.floor(ORIGIN_MS + performance.now()),
 };
 
 /** Returns a function that reads the unix time in µs. The steady clock gives the digits that the wall clock lacks. */
-export function microsecondClock({ wallMs, steadyMs }: Clock): () => number {
+export function microsecondClock({ wallMs, uptimeMs }: Clock): () => number {
   let originMs = ORIGIN_MS;
   return () => {
     const before = wallMs();
-    const elapsedMs = steadyMs();
+    const elapsedMs = uptimeMs();
     const after = wallMs();
     const ms = originMs + elapsedMs;
     // The origin moves only if the wall clock was set or has drifted, and then by as little as possible.

@@ -16,7 +16,7 @@ export function favourInlining(): void {
  * V8 starts with 1 MiB for young objects and collects garbage each time it is full: thirty times while the threads load their modules. With
  * 4 MiB a start takes 9 % less CPU; more gains nothing.
  */
-export function startWithYoungRoom(): void {
+export function enlargeYoungGeneration(): void {
   setFlagsFromString('--min-semi-space-size=4');
 }
 

@@ -28,12 +28,12 @@ function cpuTimes(): CpuTimes {
  * Returns a function that gives the mean number of idle cores since its last call: 0 at the first one, Infinity if the system does not
  * count them, as some sandboxes do not. Its argument is the steady time in ms.
  */
-export function idleCoresMeter(): (steadyMs: number) => number {
-  let last: (CpuTimes & { steadyMs: number }) | null = null;
-  return (steadyMs) => {
+export function idleCoresMeter(): (uptimeMs: number) => number {
+  let last: (CpuTimes & { uptimeMs: number }) | null = null;
+  return (uptimeMs) => {
     const before = last;
-    last = { ...cpuTimes(), steadyMs };
+    last = { ...cpuTimes(), uptimeMs };
     if (before === null) return 0;
-    return last.all > before.all ? (last.idle - before.idle) / (steadyMs - before.steadyMs) : Number.POSITIVE_INFINITY;
+    return last.all > before.all ? (last.idle - before.idle) / (uptimeMs - before.uptimeMs) : Number.POSITIVE_INFINITY;
   };
 }

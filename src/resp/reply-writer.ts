@@ -144,7 +144,7 @@ export class ReplyWriter {
       this.integer(value ? 1 : 0);
       return;
     }
-    if (!this.room(HEADER_BYTES)) return;
+    if (!this.capacity(HEADER_BYTES)) return;
     this.buf[this.pos] = HASH;
     this.buf[this.pos + 1] = value ? LETTER_T : LETTER_F;
     this.endLine(this.pos + 2);
@@ -176,7 +176,7 @@ export class ReplyWriter {
 
   /** Null in place of an array. RESP2: the null array. */
   nullArray(): void {
-    if (!this.room(HEADER_BYTES)) return;
+    if (!this.capacity(HEADER_BYTES)) return;
     if (this.resp === 2) this.minusOne(STAR);
     else this.underscore();
   }
@@ -227,7 +227,7 @@ export class ReplyWriter {
   /** A text as a bulk string, one byte per character (latin1). */
   bulkText(text: string): void {
     const length = text.length;
-    if (!this.room(length + HEADER_BYTES)) return;
+    if (!this.capacity(length + HEADER_BYTES)) return;
     this.header(DOLLAR, length);
     this.characters(text);
     this.endLine(this.pos);
@@ -241,7 +241,7 @@ export class ReplyWriter {
 
   /** A whole number, |n| < 2^53, as a bulk string. */
   bulkNumber(n: number): void {
-    if (!this.room(2 * HEADER_BYTES)) return;
+    if (!this.capacity(2 * HEADER_BYTES)) return;
     this.header(DOLLAR, integerBytes(n));
     this.endLine(writeInteger(this.buf, this.pos, n));
   }
@@ -252,7 +252,7 @@ export class ReplyWriter {
       this.bulkText(text);
       return;
     }
-    if (!this.room(text.length + 4 + HEADER_BYTES)) return;
+    if (!this.capacity(text.length + 4 + HEADER_BYTES)) return;
     this.header(EQUALS, text.length + 4);
     this.characters(format);
     this.buf[this.pos++] = COLON;
@@ -262,7 +262,7 @@ export class ReplyWriter {
 
   /** Copies bytes that already are one or more replies. */
   raw(bytes: Buffer, start: number, end: number): void {
-    if (!this.room(end - start)) return;
+    if (!this.capacity(end - start)) return;
     this.pos += bytes.copy(this.buf, this.pos, start, end);
   }
 
@@ -328,7 +328,7 @@ export class ReplyWriter {
   ): void {
     let bytes = 0;
     for (let i = first; i < count; i++) bytes += bulkBytes(ends[i] - starts[i]);
-    if (!this.room(bytes)) return;
+    if (!this.capacity(bytes)) return;
     const { buf } = this;
     let end = this.pos;
     const newEnd = end + bytes;
@@ -411,7 +411,7 @@ export class ReplyWriter {
   }
 
   /** Makes room for `bytes` more. Returns false if the output is cut instead. Callers that write to `buf` themselves need it, too. */
-  room(bytes: number): boolean {
+  capacity(bytes: number): boolean {
     return this.pos + bytes <= this.limit || this.grow(bytes);
   }
 
@@ -456,7 +456,7 @@ export class ReplyWriter {
   }
 
   private aggregate(type: number, count: number): void {
-    if (!this.room(HEADER_BYTES)) return;
+    if (!this.capacity(HEADER_BYTES)) return;
     this.header(type, count);
   }
 
@@ -478,7 +478,7 @@ export class ReplyWriter {
   }
 
   private headerBefore(mark: number, type: number, count: number): void {
-    if (!this.room(HEADER_BYTES)) return;
+    if (!this.capacity(HEADER_BYTES)) return;
     const bytes = 3 + integerBytes(count);
     const end = this.pos + bytes;
     this.buf.copyWithin(mark + bytes, mark, this.pos);
@@ -509,7 +509,7 @@ export class ReplyWriter {
   private line(type: number, text: string): void {
     let length = text.length;
     while (length > 0 && lineByte(text.charCodeAt(length - 1)) !== text.charCodeAt(length - 1)) length--;
-    if (!this.room(length + HEADER_BYTES)) return;
+    if (!this.capacity(length + HEADER_BYTES)) return;
     const buf = this.buf;
     let pos = this.pos;
     buf[pos++] = type;

@@ -175,7 +175,7 @@ export class RequestReader {
     this.bulkBytes = -1;
     this.canonical = true;
     this.parsed = parsed;
-    this.roomForRanges(parsed);
+    this.reserveForRanges(parsed);
     const ranges = this.ranges;
     for (let i = 0; i < parsed; i++) {
       ranges[2 * i] = args.starts[i] - pos;
@@ -224,7 +224,7 @@ export class RequestReader {
       }
       if (buf[pos + stop] !== CR || buf[pos + stop + 1] !== LF) this.canonical = false;
       const i = this.parsed++;
-      this.roomForRanges(i + 1);
+      this.reserveForRanges(i + 1);
       this.ranges[2 * i] = start;
       this.ranges[2 * i + 1] = stop;
       this.bulkBytes = -1;
@@ -333,7 +333,7 @@ export class RequestReader {
     return PROTOCOL_ERROR;
   }
 
-  private roomForRanges(count: number): void {
+  private reserveForRanges(count: number): void {
     if (2 * count <= this.ranges.length) return;
     const grown = new Int32Array(Math.max(16, 4 * count));
     grown.set(this.ranges);

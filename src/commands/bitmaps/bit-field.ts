@@ -18,7 +18,7 @@ import {
   writeBigField,
   writeField,
 } from '../../storage/types/bit-fields.ts';
-import { isStringOrAbsent, resize, roomFor } from '../strings/string-value.ts';
+import { isStringOrAbsent, reserveFor, resize } from '../strings/string-value.ts';
 import { bitOffsetArgument } from './bit-offset.ts';
 
 const BAD_TYPE = 'ERR Invalid bitfield type. Use something like i16 u8. Note that u64 is not supported but i64 is.';
@@ -203,7 +203,7 @@ function runWrites(
   if (!isStringOrAbsent(ks, h, reply)) return;
   const present = h === 0 ? 0 : ks.valueBytes(h);
   const total = Math.max(present, needed);
-  if (!roomFor(ctx, total, reply)) return;
+  if (!reserveFor(ctx, total, reply)) return;
   resize(ctx, 1, h, total);
   let changes = 0;
   reply.array(operations.length);

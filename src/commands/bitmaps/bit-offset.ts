@@ -4,7 +4,7 @@ import type { Args } from '../../resp/args.ts';
 import { parseInteger } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { STRING_EVENT } from '../../storage/keyspace/key-events.ts';
-import { isStringOrAbsent, resize, roomFor } from '../strings/string-value.ts';
+import { isStringOrAbsent, reserveFor, resize } from '../strings/string-value.ts';
 
 const BAD_OFFSET = 'ERR bit offset is not an integer or out of range';
 const BAD_BIT = 'ERR bit is not an integer or out of range';
@@ -41,7 +41,7 @@ export function setbit(ctx: CommandContext, args: Args, reply: ReplyWriter): voi
   const present = h === 0 ? 0 : ks.valueBytes(h);
   const index = Math.floor(offset / 8);
   const total = Math.max(present, index + 1);
-  if (!roomFor(ctx, total, reply)) return;
+  if (!reserveFor(ctx, total, reply)) return;
   resize(ctx, 1, h, total);
   const at = ks.vStart + index;
   const shift = 7 - (offset & 7);

@@ -4,10 +4,10 @@ import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
-import { NO_DEADLINE } from '../../storage/keyspace/entry.ts';
+import { NO_EXPIRY } from '../../storage/keyspace/entry.ts';
 import { STRING_EVENT } from '../../storage/keyspace/key-events.ts';
 import { BIT_OPERATION, type BitOperation, ByteRanges, combineBits } from '../../storage/types/bit-operations.ts';
-import { isStringOrAbsent, removeKey, roomFor, storeBytes } from '../strings/string-value.ts';
+import { isStringOrAbsent, removeKey, reserveFor, storeBytes } from '../strings/string-value.ts';
 
 const ONE_SOURCE = 'ERR BITOP NOT must be called with a single source key.';
 const FIRST_SOURCE = 3;
@@ -60,11 +60,11 @@ export function bitop(ctx: CommandContext, args: Args, reply: ReplyWriter): void
   if (operation === null || !readSources(ctx, args, reply)) return;
   const length = sources.longest();
   const h = ctx.findWrite(2);
-  if (length > 0 && !roomFor(ctx, length, reply)) return;
+  if (length > 0 && !reserveFor(ctx, length, reply)) return;
   if (length > 0) {
     const result = length <= buffer.length ? buffer : Buffer.allocUnsafeSlow(length);
     combineBits(operation, sources, result, length);
-    storeBytes(ctx, 2, result, length, NO_DEADLINE, h, true);
+    storeBytes(ctx, 2, result, length, NO_EXPIRY, h, true);
     ctx.signalModified(2, STRING_EVENT.set);
     const effect = ctx.effect(2, 3);
     effect.argText('SET');

@@ -9,7 +9,7 @@ import type { ReplyWriter } from '../../resp/reply-writer.ts';
 
 const MAX_I64 = 2n ** 63n - 1n;
 const OUT_OF_RANGE = 'ERR timeout is out of range';
-const NO_ROOM = 'OOM there is no room for another client that waits';
+const NO_CAPACITY = 'OOM there is no room for another client that waits';
 
 /** A timeout in seconds, with fractions. Returns ms, 0 = no timeout; NaN after an error reply. */
 export function secondsArgument(args: Args, index: number, nowMs: number, reply: ReplyWriter): number {
@@ -73,5 +73,5 @@ export function waitForKeys(
   reply: ReplyWriter,
   runsAgain = false,
 ): void {
-  if (!ctx.session!.server.blocked.block(ctx, args, first, keys, kind, timeoutMs, runsAgain)) reply.error(NO_ROOM);
+  if (!ctx.session!.server.blocked.block(ctx, args, first, keys, kind, timeoutMs, runsAgain)) reply.error(NO_CAPACITY);
 }

@@ -26,7 +26,7 @@ function killAll(session: Session, fits: (info: ClientInfo) => boolean): number 
       workers.add(clients.workerOf(info.record));
     }
   }
-  for (const worker of workers) session.server.ringWorker(worker);
+  for (const worker of workers) session.server.wakeWorker(worker);
   return killed;
 }
 

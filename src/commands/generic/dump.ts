@@ -6,7 +6,7 @@ import { isRoundedExpiry } from '../../engine/api/integer-arguments.ts';
 import type { Args } from '../../resp/args.ts';
 import { parseInt64 } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
-import { MAX_EXPIRY_MS, NO_DEADLINE, TYPE_STRING } from '../../storage/keyspace/entry.ts';
+import { MAX_EXPIRY_MS, NO_EXPIRY, TYPE_STRING } from '../../storage/keyspace/entry.ts';
 import { GENERIC_EVENT } from '../../storage/keyspace/key-events.ts';
 import { setUsage } from '../../storage/keyspace/key-usage.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
@@ -100,13 +100,13 @@ export function restore(ctx: CommandContext, args: Args, reply: ReplyWriter): vo
   const reader = build?.reader ?? new RdbReader(args.buf, start + 1, end - PAYLOAD_TAIL_BYTES);
   const value = build?.value ?? new RdbValueReader(ks);
   const outcome = build?.take() ?? value.read(payloadType(args.buf, start, end), reader);
-  if (outcome === READ.noRoom) return reply.error(ERR.OOM);
+  if (outcome === READ.outOfMemory) return reply.error(ERR.OOM);
   if (outcome !== READ.ok || reader.pos !== reader.end) {
     value.drop();
     return reply.error(BAD_FORMAT);
   }
-  const deadline = ttl === 0 ? NO_DEADLINE : Math.min(options.absolute ? ttl : ctx.nowMs + ttl, MAX_EXPIRY_MS);
-  if (deadline !== NO_DEADLINE && deadline <= ctx.expiryMs) {
+  const expiry = ttl === 0 ? NO_EXPIRY : Math.min(options.absolute ? ttl : ctx.nowMs + ttl, MAX_EXPIRY_MS);
+  if (expiry !== NO_EXPIRY && expiry <= ctx.expiryMs) {
     value.drop();
     if (old !== 0) {
       ctx.effectDelete(1);
@@ -116,11 +116,11 @@ export function restore(ctx: CommandContext, args: Args, reply: ReplyWriter): vo
     return reply.ok();
   }
   if (old !== 0) ks.remove(ctx.db, old);
-  const h = createKey(ctx, ks, args, value, reader, deadline);
+  const h = createKey(ctx, ks, args, value, reader, expiry);
   setUsage(ks, h, options.idleSeconds, options.frequency);
   ctx.signalModified(1, GENERIC_EVENT.restore);
   // a payload with a wrong checksum (DEBUG allows it) could not be loaded again, one of a newer version not by Redis 7.0
-  if (isWhole && payloadVersion(args.buf, end) <= RDB_VERSION) journalRestored(ctx, args, deadline);
+  if (isWhole && payloadVersion(args.buf, end) <= RDB_VERSION) journalRestored(ctx, args, expiry);
   else ctx.effectValue(1);
   reply.ok();
 }
@@ -132,26 +132,26 @@ function createKey(
   args: Args,
   value: RdbValueReader,
   reader: RdbReader,
-  deadline: number,
+  expiry: number,
 ): number {
   const { db } = ctx;
   const hash = ctx.hashOf(1);
   const { buf } = args;
   const start = args.starts[1];
   const end = args.ends[1];
-  if (value.block !== 0) return ks.setPrivate(db, hash, buf, start, end, value.block, reader.sEnd, deadline, 0);
+  if (value.block !== 0) return ks.setPrivate(db, hash, buf, start, end, value.block, reader.sEnd, expiry, 0);
   if (value.type === TYPE_STRING)
-    return ks.setString(db, hash, buf, start, end, reader.sBuf, reader.sStart, reader.sEnd, deadline, 0);
-  return ks.createStructure(db, hash, buf, start, end, value.type, value.root, value.encoding, deadline, 0);
+    return ks.setString(db, hash, buf, start, end, reader.sBuf, reader.sStart, reader.sEnd, expiry, 0);
+  return ks.createStructure(db, hash, buf, start, end, value.type, value.root, value.encoding, expiry, 0);
 }
 
 /** Records the same payload with an absolute deadline and REPLACE. */
-function journalRestored(ctx: CommandContext, args: Args, deadline: number): void {
-  const effect = ctx.effect(1, deadline === NO_DEADLINE ? 5 : 6);
+function journalRestored(ctx: CommandContext, args: Args, expiry: number): void {
+  const effect = ctx.effect(1, expiry === NO_EXPIRY ? 5 : 6);
   effect.argText('RESTORE');
   effect.arg(args.buf, args.starts[1], args.ends[1]);
-  effect.argNumber(Math.max(deadline, 0));
+  effect.argNumber(Math.max(expiry, 0));
   effect.arg(args.buf, args.starts[3], args.ends[3]);
   effect.argText('REPLACE');
-  if (deadline !== NO_DEADLINE) effect.argText('ABSTTL');
+  if (expiry !== NO_EXPIRY) effect.argText('ABSTTL');
 }

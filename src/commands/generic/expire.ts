@@ -5,7 +5,7 @@ import { ERR, invalidExpireTime } from '../../engine/api/errors.ts';
 import type { Args } from '../../resp/args.ts';
 import { parseInt64, parseInteger } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
-import { NO_DEADLINE } from '../../storage/keyspace/entry.ts';
+import { NO_EXPIRY } from '../../storage/keyspace/entry.ts';
 import { GENERIC_EVENT } from '../../storage/keyspace/key-events.ts';
 
 const NX = 1;
@@ -42,11 +42,11 @@ function parseConditions(args: Args, reply: ReplyWriter): number {
 }
 
 /** Does a new deadline meet the conditions? For GT and LT, a key without deadline expires at infinity. */
-function isAllowed(conditions: number, deadline: number, current: number): boolean {
-  if ((conditions & NX) !== 0 && current !== NO_DEADLINE) return false;
-  if ((conditions & XX) !== 0 && current === NO_DEADLINE) return false;
-  if ((conditions & GT) !== 0 && (current === NO_DEADLINE || deadline <= current)) return false;
-  if ((conditions & LT) !== 0 && current !== NO_DEADLINE && deadline >= current) return false;
+function isAllowed(conditions: number, expiry: number, current: number): boolean {
+  if ((conditions & NX) !== 0 && current !== NO_EXPIRY) return false;
+  if ((conditions & XX) !== 0 && current === NO_EXPIRY) return false;
+  if ((conditions & GT) !== 0 && (current === NO_EXPIRY || expiry <= current)) return false;
+  if ((conditions & LT) !== 0 && current !== NO_EXPIRY && expiry >= current) return false;
   return true;
 }
 
@@ -54,17 +54,17 @@ const INT64_MAX = 2n ** 63n - 1n;
 const INT64_MIN = -(2n ** 63n);
 
 /** Parses argument 2; returns the deadline in Unix ms, NaN after an error reply. */
-function parseDeadline(args: Args, name: string, baseMs: number, unitMs: number, reply: ReplyWriter): number {
+function parseExpiry(args: Args, name: string, baseMs: number, unitMs: number, reply: ReplyWriter): number {
   const given = parseInteger(args.buf, args.starts[2], args.ends[2]);
-  const deadline = given * unitMs + baseMs;
-  return Number.isSafeInteger(deadline) ? deadline : parseBigDeadline(args, name, baseMs, unitMs, reply);
+  const expiry = given * unitMs + baseMs;
+  return Number.isSafeInteger(expiry) ? expiry : parseBigExpiry(args, name, baseMs, unitMs, reply);
 }
 
 /**
  * Skein stores deadlines in 53 bits: one after the year 287396 becomes the last one that can be stored. One that does not fit into
  * 64 bits is an error, as in Redis.
  */
-function parseBigDeadline(args: Args, name: string, baseMs: number, unitMs: number, reply: ReplyWriter): number {
+function parseBigExpiry(args: Args, name: string, baseMs: number, unitMs: number, reply: ReplyWriter): number {
   const given = parseInt64(args.buf, args.starts[2], args.ends[2]);
   if (given === null) {
     reply.error(ERR.NOT_INTEGER);
@@ -89,44 +89,44 @@ export function expire(
 ): void {
   const conditions = parseConditions(args, reply);
   if (conditions < 0) return;
-  const deadline = parseDeadline(args, name, baseMs, unitMs, reply);
-  if (Number.isNaN(deadline)) return;
+  const expiry = parseExpiry(args, name, baseMs, unitMs, reply);
+  if (Number.isNaN(expiry)) return;
   const h = ctx.findWrite(1);
-  if (h === 0 || !isAllowed(conditions, deadline, ctx.ks.deadlineOf(h))) return reply.integer(0);
-  if (deadline <= ctx.expiryMs) {
+  if (h === 0 || !isAllowed(conditions, expiry, ctx.ks.expiryOf(h))) return reply.integer(0);
+  if (expiry <= ctx.expiryMs) {
     ctx.effectDelete(1);
     ctx.ks.remove(ctx.db, h);
     ctx.signalModified(1, GENERIC_EVENT.del);
   } else {
-    setDeadline(ctx, args, h, deadline);
+    setExpiry(ctx, args, h, expiry);
   }
   reply.integer(1);
 }
 
-/** Makes key argument 1, whose entry is `h`, expire at `deadline`. */
-export function setDeadline(ctx: CommandContext, args: Args, h: number, deadline: number): void {
-  ctx.ks.setDeadline(ctx.db, h, deadline);
+/** Makes key argument 1, whose entry is `h`, expire at `expiry`. */
+export function setExpiry(ctx: CommandContext, args: Args, h: number, expiry: number): void {
+  ctx.ks.setExpiry(ctx.db, h, expiry);
   ctx.signalModified(1, GENERIC_EVENT.expire);
   const effect = ctx.effect(1, 3);
   effect.argText('PEXPIREAT');
   effect.arg(args.buf, args.starts[1], args.ends[1]);
-  effect.argNumber(deadline);
+  effect.argNumber(expiry);
 }
 
 /** TTL and its variants: returns the time from `baseMs` to the deadline, -1 if there is none, -2 if there is no key. */
 export function ttl(ctx: CommandContext, baseMs: number, inSeconds: boolean, reply: ReplyWriter): void {
   const h = ctx.findPeek(1);
-  const deadline = h === 0 ? -2 : ctx.ks.deadlineOf(h);
-  if (deadline < 0) return reply.integer(deadline);
-  const ms = deadline - baseMs;
+  const expiry = h === 0 ? -2 : ctx.ks.expiryOf(h);
+  if (expiry < 0) return reply.integer(expiry);
+  const ms = expiry - baseMs;
   // rounded to the nearest second, as in Redis
   reply.integer(inSeconds ? Math.floor((ms + 500) / 1000) : ms);
 }
 
 export function persist(ctx: CommandContext, _args: Args, reply: ReplyWriter): void {
   const h = ctx.findWrite(1);
-  if (h === 0 || ctx.ks.deadlineOf(h) === NO_DEADLINE) return reply.integer(0);
-  ctx.ks.setDeadline(ctx.db, h, NO_DEADLINE);
+  if (h === 0 || ctx.ks.expiryOf(h) === NO_EXPIRY) return reply.integer(0);
+  ctx.ks.setExpiry(ctx.db, h, NO_EXPIRY);
   ctx.signalModified(1, GENERIC_EVENT.persist);
   reply.integer(1);
 }

@@ -44,7 +44,7 @@ function reserveCopy(
   const isString = from.typeOf(h) === TYPE_STRING;
   const bytes = (isString ? from.valueBytes(h) : from.memoryOf(h, SIZE_SAMPLES)) + args.length(2) + ENTRY_SLACK_BYTES;
   if (!to.reserve(bytes)) reply.error(ERR.OOM);
-  else if (from !== to && !ctx.records.hasRoom(to.shard, bytes, false)) {
+  else if (from !== to && !ctx.records.hasCapacity(to.shard, bytes, false)) {
     reply.error(ctx.isBatch ? ERR.JOURNAL_FULL : JOURNAL_BEHIND);
   } else return true;
   return false;
@@ -64,7 +64,7 @@ function writeCopy(
   reply: ReplyWriter,
 ): boolean {
   const to = ctx.space(2, dbTo);
-  const deadline = from.deadlineOf(h);
+  const expiry = from.expiryOf(h);
   const hash = ctx.hashOf(2);
   const start = args.starts[2];
   const end = args.ends[2];
@@ -72,14 +72,14 @@ function writeCopy(
     if (old !== 0) to.remove(dbTo, old);
     const raw = from.isRaw(h);
     from.value(h);
-    to.setString(dbTo, hash, args.buf, start, end, from.vBuf, from.vStart, from.vEnd, deadline, 0, raw);
+    to.setString(dbTo, hash, args.buf, start, end, from.vBuf, from.vStart, from.vEnd, expiry, 0, raw);
     return true;
   }
   const payload = payloadOf(from, h, false, 'skein');
   const value = new RdbValueReader(to);
   value.keepsForm = true;
   const outcome = value.read(payload.buf[0], new RdbReader(payload.buf, 1, payload.pos - PAYLOAD_TAIL_BYTES));
-  if (outcome === READ.noRoom) {
+  if (outcome === READ.outOfMemory) {
     reply.error(ERR.OOM);
     return false;
   }
@@ -89,7 +89,7 @@ function writeCopy(
     return false;
   }
   if (old !== 0) to.remove(dbTo, old);
-  to.createStructure(dbTo, hash, args.buf, start, end, value.type, value.root, value.encoding, deadline, 0);
+  to.createStructure(dbTo, hash, args.buf, start, end, value.type, value.root, value.encoding, expiry, 0);
   return true;
 }
 

@@ -6,7 +6,7 @@ import { ERR } from '../../engine/api/errors.ts';
 import type { Args } from '../../resp/args.ts';
 import { parseFloatStrict } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
-import { NO_DEADLINE, TYPE_LIST, TYPE_SET, TYPE_SORTED_SET } from '../../storage/keyspace/entry.ts';
+import { NO_EXPIRY, TYPE_LIST, TYPE_SET, TYPE_SORTED_SET } from '../../storage/keyspace/entry.ts';
 import { GENERIC_EVENT } from '../../storage/keyspace/key-events.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 import { ScoreCollector } from '../../storage/types/score-collector.ts';
@@ -226,7 +226,7 @@ function storeResult(ctx: CommandContext, args: Args, reply: ReplyWriter): void 
   const hash = ctx.hashOf(arg);
   const start = args.starts[arg];
   const end = args.ends[arg];
-  ks.createStructure(ctx.db, hash, args.buf, start, end, TYPE_LIST, root, encoding, NO_DEADLINE, old);
+  ks.createStructure(ctx.db, hash, args.buf, start, end, TYPE_LIST, root, encoding, NO_EXPIRY, old);
   ctx.signalModified(arg, GENERIC_EVENT.sortstore, count);
   ctx.effectValue(arg);
   reply.integer(count);

@@ -5,7 +5,7 @@ import { rangeArgument } from '../../engine/api/integer-arguments.ts';
 import type { Args } from '../../resp/args.ts';
 import { parseFloatStrict } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
-import { GeoPlace, isPlace } from '../../storage/types/geo-hash.ts';
+import { GeoPoint, isPlace } from '../../storage/types/geo-hash.ts';
 import { GeoPolygon } from '../../storage/types/geo-polygon.ts';
 import type { GeoShape } from '../../storage/types/geo-search.ts';
 
@@ -21,7 +21,7 @@ export function refuse(reply: ReplyWriter, error: string): false {
 }
 
 /** Reads longitude and latitude from argument `index` on; false after an error reply. */
-export function placeArgument(args: Args, index: number, place: GeoPlace, reply: ReplyWriter): boolean {
+export function placeArgument(args: Args, index: number, place: GeoPoint, reply: ReplyWriter): boolean {
   place.longitude = number(args, index);
   place.latitude = number(args, index + 1);
   if (Number.isNaN(place.longitude) || Number.isNaN(place.latitude)) return refuse(reply, ERR.NOT_FLOAT);
@@ -66,7 +66,7 @@ export function polygonArgument(args: Args, index: number, shape: GeoShape, repl
     return 0;
   }
   const vertices = new Float64Array(count * 2);
-  const place = new GeoPlace();
+  const place = new GeoPoint();
   for (let i = 0; i < count; i++) {
     if (!placeArgument(args, index + 1 + i * 2, place, reply)) return 0;
     vertices[i * 2] = place.longitude;

@@ -8,7 +8,7 @@ import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { TYPE_SORTED_SET } from '../../storage/keyspace/entry.ts';
 import { SORTED_SET_EVENT } from '../../storage/keyspace/key-events.ts';
-import { GeoPlace } from '../../storage/types/geo-hash.ts';
+import { GeoPoint } from '../../storage/types/geo-hash.ts';
 import { GeoShape } from '../../storage/types/geo-search.ts';
 import { ScoreCollector } from '../../storage/types/score-collector.ts';
 import { storeCollected } from '../sorted-sets/sorted-set-store.ts';
@@ -49,7 +49,7 @@ class GeoFinder {
   private hasPlace = false;
   private hasRadius = false;
   private hasBox = false;
-  private readonly centre = new GeoPlace();
+  private readonly centre = new GeoPoint();
 
   /** Reads the arguments. Call it after looking up the searched key. False after an error reply. */
   parse(ctx: CommandContext, args: Args, form: SearchForm, reply: ReplyWriter): boolean {

@@ -6,15 +6,15 @@ import { typedRead } from '../../engine/api/typed-entry.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { TYPE_SORTED_SET } from '../../storage/keyspace/entry.ts';
-import { coordinateText, distanceMeters, GeoPlace, geohashText, scoreOf } from '../../storage/types/geo-hash.ts';
+import { coordinateText, distanceMeters, GeoPoint, geohashText, scoreOf } from '../../storage/types/geo-hash.ts';
 import { ADD_FLAG } from '../../storage/types/sorted-set-value.ts';
-import { addScored, CHANGED, roomForScores } from '../sorted-sets/sorted-set-add.ts';
+import { addScored, CHANGED, reserveForScores } from '../sorted-sets/sorted-set-add.ts';
 import { placeArgument, unitArgument } from './geo-arguments.ts';
 
 const { onlyNew: ONLY_NEW, onlyPresent: ONLY_PRESENT } = ADD_FLAG;
 
-const place = new GeoPlace();
-const otherPlace = new GeoPlace();
+const place = new GeoPoint();
+const otherPlace = new GeoPoint();
 
 export function geoadd(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   let flags = 0;
@@ -28,7 +28,7 @@ export function geoadd(ctx: CommandContext, args: Args, reply: ReplyWriter): voi
   const isBoth = (flags & ONLY_NEW) !== 0 && (flags & ONLY_PRESENT) !== 0;
   const members = (args.count - first) / 3;
   if (!Number.isInteger(members) || members === 0 || isBoth) return reply.error(ERR.SYNTAX);
-  const scores = roomForScores(members);
+  const scores = reserveForScores(members);
   for (let i = 0; i < members; i++) {
     if (!placeArgument(args, first + i * 3, place, reply)) return;
     scores[i] = scoreOf(place.longitude, place.latitude);
@@ -37,7 +37,7 @@ export function geoadd(ctx: CommandContext, args: Args, reply: ReplyWriter): voi
 }
 
 /** Decodes the place of member argument `arg` in the sorted set of the last look-up; false: there is no such member. */
-export function memberPlace(ctx: CommandContext, args: Args, arg: number, into: GeoPlace): boolean {
+export function memberPlace(ctx: CommandContext, args: Args, arg: number, into: GeoPoint): boolean {
   const { ks, entry } = ctx;
   if (entry === 0) return false;
   const sets = ks.values.sortedSets;
@@ -46,7 +46,7 @@ export function memberPlace(ctx: CommandContext, args: Args, arg: number, into: 
   return true;
 }
 
-export function replyCoordinates(from: GeoPlace, reply: ReplyWriter): void {
+export function replyCoordinates(from: GeoPoint, reply: ReplyWriter): void {
   reply.array(2);
   reply.doubleText(coordinateText(from.longitude));
   reply.doubleText(coordinateText(from.latitude));

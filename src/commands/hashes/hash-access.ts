@@ -5,7 +5,7 @@ import { ERR } from '../../engine/api/errors.ts';
 import { typedRead, typedWrite } from '../../engine/api/typed-entry.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
-import { MAX_LATCHED_COPY_BYTES, NO_DEADLINE, TYPE_HASH } from '../../storage/keyspace/entry.ts';
+import { MAX_LATCHED_COPY_BYTES, NO_EXPIRY, TYPE_HASH } from '../../storage/keyspace/entry.ts';
 import { GENERIC_EVENT } from '../../storage/keyspace/key-events.ts';
 import { MAX_FIELD_BYTES } from '../../storage/types/hash-fields.ts';
 import type { Hashes } from '../../storage/types/hash-value.ts';
@@ -48,14 +48,14 @@ export function createHash(ctx: CommandContext, args: Args): void {
   const { root, encoding } = ks.values.hashes;
   const { buf, starts, ends } = args;
   const hash = ctx.hashOf(1);
-  ctx.entry = ks.createStructure(ctx.db, hash, buf, starts[1], ends[1], HASH, root, encoding, NO_DEADLINE, 0);
+  ctx.entry = ks.createStructure(ctx.db, hash, buf, starts[1], ends[1], HASH, root, encoding, NO_EXPIRY, 0);
 }
 
 /** After a change of the open hash of `ctx.entry`, already signalled: stores its new root, or removes the key if the hash is empty. */
 export function storeHash(ctx: CommandContext): void {
   const { ks, entry, db } = ctx;
   const { hashes } = ks.values;
-  ks.fieldDeadlines.settle(db, entry);
+  ks.fieldExpiries.settle(db, entry);
   ks.setStructure(entry, hashes.root, hashes.encoding);
   if (hashes.allFields() !== 0) return;
   ks.remove(db, entry);
@@ -75,7 +75,7 @@ export function replyValueAt(ctx: CommandContext, hashes: Hashes, place: number,
  * Reserves memory for `pairs` fields and values in the arguments from `first` on; the hash is open if `ctx.entry` is not 0. False after an
  * error reply: out of memory, or a field is too long. Fields are every `step` arguments.
  */
-export function roomForPairs(
+export function reserveForPairs(
   ctx: CommandContext,
   args: Args,
   first: number,

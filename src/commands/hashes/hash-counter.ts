@@ -8,7 +8,7 @@ import { isInt64, parseInt64, parseInteger, writeInteger } from '../../resp/numb
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { HASH_EVENT, type KeyEvent } from '../../storage/keyspace/key-events.ts';
 import type { Hashes } from '../../storage/types/hash-value.ts';
-import { createHash, roomForPairs, storeHash, writeHash } from './hash-access.ts';
+import { createHash, reserveForPairs, storeHash, writeHash } from './hash-access.ts';
 
 const VALUE_NOT_INTEGER = 'ERR hash value is not an integer';
 const VALUE_NOT_FLOAT = 'ERR hash value is not a float';
@@ -38,20 +38,20 @@ function storeDigits(ctx: CommandContext, hashes: Hashes, args: Args, length: nu
 }
 
 /** Journals the new value and deadline of the field. */
-function journalSet(ctx: CommandContext, args: Args, length: number, deadline: number): void {
+function journalSet(ctx: CommandContext, args: Args, length: number, expiry: number): void {
   const effect = ctx.effect(1, 4);
   effect.argText('HSET');
   effect.arg(args.buf, args.starts[1], args.ends[1]);
   effect.arg(args.buf, args.starts[2], args.ends[2]);
   effect.arg(digits, 0, length);
-  if (deadline < 0) return;
-  const expiry = ctx.effect(1, 6);
-  expiry.argText('HPEXPIREAT');
-  expiry.arg(args.buf, args.starts[1], args.ends[1]);
-  expiry.argNumber(deadline);
-  expiry.argText('FIELDS');
-  expiry.argNumber(1);
-  expiry.arg(args.buf, args.starts[2], args.ends[2]);
+  if (expiry < 0) return;
+  const expiryChange = ctx.effect(1, 6);
+  expiryChange.argText('HPEXPIREAT');
+  expiryChange.arg(args.buf, args.starts[1], args.ends[1]);
+  expiryChange.argNumber(expiry);
+  expiryChange.argText('FIELDS');
+  expiryChange.argNumber(1);
+  expiryChange.arg(args.buf, args.starts[2], args.ends[2]);
 }
 
 export function hincrby(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
@@ -71,7 +71,7 @@ export function hincrby(ctx: CommandContext, args: Args, reply: ReplyWriter): vo
   const length = Number.isSafeInteger(sum)
     ? writeInteger(digits, 0, sum)
     : addBig(hashes, present !== 0 && !lapsed, big ?? BigInt(by), reply);
-  if (length < 0 || !roomForPairs(ctx, args, 2, 2, 1, reply)) return;
+  if (length < 0 || !reserveForPairs(ctx, args, 2, 2, 1, reply)) return;
   storeDigits(ctx, hashes, args, length, HASH_EVENT.hincrby);
   // a replay would find the expired field alive
   if (lapsed) journalSet(ctx, args, length, -1);
@@ -104,11 +104,11 @@ export function hincrbyfloat(ctx: CommandContext, args: Args, reply: ReplyWriter
   if (value === null) return reply.error(VALUE_NOT_FLOAT);
   const sum = addLongDoubles(value, by);
   if (sum.range !== 'finite') return reply.error(NOT_FINITE);
-  if (!roomForPairs(ctx, args, 2, 2, 1, reply)) return;
-  const deadline = place === 0 ? -1 : hashes.deadlineAt(place);
+  if (!reserveForPairs(ctx, args, 2, 2, 1, reply)) return;
+  const expiry = place === 0 ? -1 : hashes.expiryAt(place);
   const text = formatLongDouble(sum);
   const length = digits.write(text, 0, 'latin1');
   storeDigits(ctx, hashes, args, length, HASH_EVENT.hincrbyfloat);
-  journalSet(ctx, args, length, deadline);
+  journalSet(ctx, args, length, expiry);
   reply.bulk(digits, 0, length);
 }

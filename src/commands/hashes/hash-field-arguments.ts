@@ -9,7 +9,7 @@ import type { ReplyWriter } from '../../resp/reply-writer.ts';
 const MISPLACED = 'ERR Mandatory argument FIELDS is missing or not at the right position';
 const MISCOUNTED = 'ERR The `numfields` parameter must match the number of arguments';
 /** The latest deadline of a field, in unix ms, as in Redis. */
-export const MAX_FIELD_DEADLINE_MS = 2 ** 46 - 1;
+export const MAX_FIELD_EXPIRY_MS = 2 ** 46 - 1;
 
 /**
  * Reads the word FIELDS at argument `at` and the count after it, and checks that `count` groups of `step` arguments follow. Returns the
@@ -67,7 +67,7 @@ function refuse(reply: ReplyWriter, error: string): 0 {
 }
 
 /** Returns `baseMs` plus argument `at` in units of `unitMs`, a deadline in unix ms; NaN after an error reply. */
-export function fieldDeadline(
+export function fieldExpiry(
   ctx: CommandContext,
   args: Args,
   at: number,
@@ -85,10 +85,10 @@ export function fieldDeadline(
     reply.error('ERR invalid expire time, must be >= 0');
     return Number.NaN;
   }
-  const deadline = given * unitMs + baseMs;
-  if (deadline <= MAX_FIELD_DEADLINE_MS) return deadline;
+  const expiry = given * unitMs + baseMs;
+  if (expiry <= MAX_FIELD_EXPIRY_MS) return expiry;
   // Valkey accepts all times of 64 bits. Like those of keys, they are kept up to 2^53 ms.
-  if (ctx.isRecord) return Math.min(deadline, Number.MAX_SAFE_INTEGER);
+  if (ctx.isRecord) return Math.min(expiry, Number.MAX_SAFE_INTEGER);
   reply.error(invalidExpireTime(name));
   return Number.NaN;
 }

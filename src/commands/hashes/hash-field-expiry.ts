@@ -10,17 +10,17 @@ import { ERR } from '../../engine/api/errors.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { HASH_EVENT } from '../../storage/keyspace/key-events.ts';
-import { NO_FIELD_DEADLINE } from '../../storage/types/hash-fields.ts';
+import { NO_FIELD_EXPIRY } from '../../storage/types/hash-fields.ts';
 import type { Hashes } from '../../storage/types/hash-value.ts';
 import { readHash, storeHash, writeHash } from './hash-access.ts';
-import { FieldBlock, fieldCount, fieldDeadline } from './hash-field-arguments.ts';
+import { FieldBlock, fieldCount, fieldExpiry } from './hash-field-arguments.ts';
 
 const NX = 1;
 const XX = 2;
 const GT = 4;
 const LT = 8;
 const NO_FIELD = -2;
-const NO_DEADLINE_SET = -1;
+const NO_EXPIRY_SET = -1;
 const NOT_MET = 0;
 const DONE = 1;
 const DELETED = 2;
@@ -57,7 +57,7 @@ export class FieldOutcomes {
     ctx: CommandContext,
     args: Args,
     name: string,
-    deadline: number,
+    expiry: number,
     code: number,
     first: number,
     step: number,
@@ -65,10 +65,10 @@ export class FieldOutcomes {
     const many = this.howMany(code);
     if (many === 0) return;
     const isPlain = name === 'HDEL';
-    const effect = ctx.effect(1, 2 + many + (deadline >= 0 ? 1 : 0) + (isPlain ? 0 : 2));
+    const effect = ctx.effect(1, 2 + many + (expiry >= 0 ? 1 : 0) + (isPlain ? 0 : 2));
     effect.argText(name);
     effect.arg(args.buf, args.starts[1], args.ends[1]);
-    if (deadline >= 0) effect.argNumber(deadline);
+    if (expiry >= 0) effect.argNumber(expiry);
     if (!isPlain) {
       effect.argText('FIELDS');
       effect.argNumber(many);
@@ -110,16 +110,16 @@ function readCondition(args: Args, block: FieldBlock, reply: ReplyWriter): numbe
 }
 
 /** Does a field with the deadline `present` meet the condition? No deadline counts as infinitely late. */
-function isAllowed(condition: number, deadline: number, present: number): boolean {
+function isAllowed(condition: number, expiry: number, present: number): boolean {
   switch (condition) {
     case NX:
-      return present === NO_FIELD_DEADLINE;
+      return present === NO_FIELD_EXPIRY;
     case XX:
-      return present !== NO_FIELD_DEADLINE;
+      return present !== NO_FIELD_EXPIRY;
     case GT:
-      return present !== NO_FIELD_DEADLINE && deadline > present;
+      return present !== NO_FIELD_EXPIRY && expiry > present;
     case LT:
-      return present === NO_FIELD_DEADLINE || deadline < present;
+      return present === NO_FIELD_EXPIRY || expiry < present;
   }
   return true;
 }
@@ -134,8 +134,8 @@ export function expireFields(
   reply: ReplyWriter,
 ): void {
   if (!writeHash(ctx, reply)) return;
-  const deadline = fieldDeadline(ctx, args, 2, name, isRelative ? ctx.nowMs : 0, unitMs, reply);
-  if (Number.isNaN(deadline)) return;
+  const expiry = fieldExpiry(ctx, args, 2, name, isRelative ? ctx.nowMs : 0, unitMs, reply);
+  if (Number.isNaN(expiry)) return;
   const block = new FieldBlock();
   const condition = readCondition(args, block, reply);
   if (condition < 0) return;
@@ -143,17 +143,17 @@ export function expireFields(
   if (ctx.entry === 0) return replyMissing(count, reply);
   const { hashes } = ctx.ks.values;
   const first = block.at + 2;
-  if (!roomForDeadlines(ctx, args, first, 1, count, reply)) return;
+  if (!reserveForExpiries(ctx, args, first, 1, count, reply)) return;
   outcomes.open(count);
   for (let i = 0; i < count; i++) {
-    outcomes.put(i, expireField(ctx, hashes, args, first + i, deadline, condition));
+    outcomes.put(i, expireField(ctx, hashes, args, first + i, expiry, condition));
   }
   const done = outcomes.howMany(DONE);
   const deleted = outcomes.howMany(DELETED);
   if (done > 0) ctx.signalModified(1, HASH_EVENT.hexpire, done);
   if (deleted > 0) ctx.signalModified(1, HASH_EVENT.hdel, deleted);
   if (done + deleted > 0) storeHash(ctx);
-  outcomes.journal(ctx, args, 'HPEXPIREAT', deadline, DONE, first, 1);
+  outcomes.journal(ctx, args, 'HPEXPIREAT', expiry, DONE, first, 1);
   outcomes.journal(ctx, args, 'HDEL', -1, DELETED, first, 1);
   replyOutcomes(count, reply);
 }
@@ -162,7 +162,7 @@ export function expireFields(
  * Reserves memory for `count` deadlines in the open hash, whose encoding may have to change; false after an error reply. The fields are every
  * `step` arguments from `first` on.
  */
-export function roomForDeadlines(
+export function reserveForExpiries(
   ctx: CommandContext,
   args: Args,
   first: number,
@@ -187,33 +187,33 @@ function expireField(
   hashes: Hashes,
   args: Args,
   arg: number,
-  deadline: number,
+  expiry: number,
   condition: number,
 ): number {
   const place = hashes.find(args.buf, args.starts[arg], args.ends[arg]);
   if (place === 0) return NO_FIELD;
-  if (!isAllowed(condition, deadline, hashes.deadlineAt(place))) return NOT_MET;
-  return giveDeadline(ctx, hashes, args, arg, place, deadline);
+  if (!isAllowed(condition, expiry, hashes.expiryAt(place))) return NOT_MET;
+  return giveExpiry(ctx, hashes, args, arg, place, expiry);
 }
 
 /** Sets the deadline of the field in argument `arg`, which is at `place`; deletes the field if the deadline has passed. */
-export function giveDeadline(
+export function giveExpiry(
   ctx: CommandContext,
   hashes: Hashes,
   args: Args,
   arg: number,
   place: number,
-  deadline: number,
+  expiry: number,
 ): number {
-  if (deadline <= ctx.expiryMs) {
+  if (expiry <= ctx.expiryMs) {
     hashes.remove(place);
     return DELETED;
   }
   if (hashes.canBeTimed()) {
-    hashes.setDeadline(place, deadline);
+    hashes.setExpiry(place, expiry);
   } else {
     hashes.makeTimed();
-    hashes.setDeadline(hashes.find(args.buf, args.starts[arg], args.ends[arg]), deadline);
+    hashes.setExpiry(hashes.find(args.buf, args.starts[arg], args.ends[arg]), expiry);
   }
   return DONE;
 }
@@ -234,7 +234,7 @@ export function hpersist(ctx: CommandContext, args: Args, reply: ReplyWriter): v
   if (count === 0) return;
   if (ctx.entry === 0) return replyMissing(count, reply);
   const { hashes } = ctx.ks.values;
-  if (!roomForDeadlines(ctx, args, 4, 1, count, reply)) return;
+  if (!reserveForExpiries(ctx, args, 4, 1, count, reply)) return;
   outcomes.open(count);
   for (let i = 0; i < count; i++) outcomes.put(i, persistField(hashes, args, 4 + i));
   const done = outcomes.howMany(DONE);
@@ -250,8 +250,8 @@ export function hpersist(ctx: CommandContext, args: Args, reply: ReplyWriter): v
 export function persistField(hashes: Hashes, args: Args, arg: number): number {
   const place = hashes.find(args.buf, args.starts[arg], args.ends[arg]);
   if (place === 0) return NO_FIELD;
-  if (hashes.deadlineAt(place) === NO_FIELD_DEADLINE) return NO_DEADLINE_SET;
-  hashes.setDeadline(place, NO_FIELD_DEADLINE);
+  if (hashes.expiryAt(place) === NO_FIELD_EXPIRY) return NO_EXPIRY_SET;
+  hashes.setExpiry(place, NO_FIELD_EXPIRY);
   return DONE;
 }
 
@@ -272,8 +272,8 @@ export function replyExpiry(
   reply.array(count);
   for (let i = 4; i < 4 + count; i++) {
     const place = hashes.find(args.buf, args.starts[i], args.ends[i]);
-    const deadline = place === 0 ? NO_FIELD : hashes.deadlineAt(place);
+    const expiry = place === 0 ? NO_FIELD : hashes.expiryAt(place);
     // seconds are rounded up
-    reply.integer(deadline < 0 ? deadline : Math.ceil((deadline - baseMs) / unitMs));
+    reply.integer(expiry < 0 ? expiry : Math.ceil((expiry - baseMs) / unitMs));
   }
 }

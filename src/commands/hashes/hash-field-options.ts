@@ -6,9 +6,9 @@ import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { HASH_EVENT } from '../../storage/keyspace/key-events.ts';
 import type { Hashes } from '../../storage/types/hash-value.ts';
-import { createHash, replyValueAt, roomForPairs, storeHash, writeHash } from './hash-access.ts';
-import { FieldBlock, fieldCount, fieldDeadline } from './hash-field-arguments.ts';
-import { FieldOutcomes, giveDeadline, persistField, roomForDeadlines } from './hash-field-expiry.ts';
+import { createHash, replyValueAt, reserveForPairs, storeHash, writeHash } from './hash-access.ts';
+import { FieldBlock, fieldCount, fieldExpiry } from './hash-field-arguments.ts';
+import { FieldOutcomes, giveExpiry, persistField, reserveForExpiries } from './hash-field-expiry.ts';
 import { openNew, setPair } from './hash-write.ts';
 
 const NOT_POSITIVE = 'ERR Number of fields must be a positive integer';
@@ -30,9 +30,9 @@ const outcomes = new FieldOutcomes();
 class FieldOptions {
   block = new FieldBlock();
   /** Unix ms, or NO_TIME. */
-  deadline = NO_TIME;
-  removesDeadlines = false;
-  keepsDeadlines = false;
+  expiry = NO_TIME;
+  removesExpiries = false;
+  keepsExpiries = false;
   onlyNew = false;
   onlyPresent = false;
   /** NX and XX of Valkey 9.1 are about the key. */
@@ -41,8 +41,8 @@ class FieldOptions {
 
   /** `sets`: of HSETEX, not HGETEX. False after an error reply. */
   read(ctx: CommandContext, args: Args, sets: boolean, reply: ReplyWriter): boolean {
-    this.deadline = NO_TIME;
-    this.removesDeadlines = this.keepsDeadlines = this.onlyNew = this.onlyPresent = false;
+    this.expiry = NO_TIME;
+    this.removesExpiries = this.keepsExpiries = this.onlyNew = this.onlyPresent = false;
     this.onlyNewKey = this.onlyPresentKey = false;
     this.block = new FieldBlock();
     for (let i = 2; i < args.count; i++) {
@@ -56,10 +56,10 @@ class FieldOptions {
         if (!this.readTime(ctx, args, i, time[1], time[2], sets, reply)) return false;
       } else if (!sets && args.equalsIgnoreCase(i, 'persist')) {
         if (this.hasExpiry()) return this.conflict(sets, reply);
-        this.removesDeadlines = true;
+        this.removesExpiries = true;
       } else if (sets && args.equalsIgnoreCase(i, 'keepttl')) {
         if (this.hasExpiry()) return this.conflict(sets, reply);
-        this.keepsDeadlines = true;
+        this.keepsExpiries = true;
       } else if (sets && (args.equalsIgnoreCase(i, 'fnx') || args.equalsIgnoreCase(i, 'fxx'))) {
         if (!this.readCondition(args, i, reply)) return false;
       } else if (sets && (args.equalsIgnoreCase(i, 'nx') || args.equalsIgnoreCase(i, 'xx'))) {
@@ -78,7 +78,7 @@ class FieldOptions {
   }
 
   private hasExpiry(): boolean {
-    return this.deadline !== NO_TIME || this.removesDeadlines || this.keepsDeadlines;
+    return this.expiry !== NO_TIME || this.removesExpiries || this.keepsExpiries;
   }
 
   private conflict(sets: boolean, reply: ReplyWriter): boolean {
@@ -109,10 +109,10 @@ class FieldOptions {
       reply.error('ERR missing expire time');
       return false;
     }
-    const deadline = fieldDeadline(ctx, args, i, sets ? 'hsetex' : 'hgetex', isRelative ? ctx.nowMs : 0, unitMs, reply);
-    if (Number.isNaN(deadline)) return false;
+    const expiry = fieldExpiry(ctx, args, i, sets ? 'hsetex' : 'hgetex', isRelative ? ctx.nowMs : 0, unitMs, reply);
+    if (Number.isNaN(expiry)) return false;
     // 0 is NO_TIME; a deadline of 1 has passed as well
-    this.deadline = Math.max(deadline, 1);
+    this.expiry = Math.max(expiry, 1);
     return true;
   }
 }
@@ -168,36 +168,36 @@ export function hgetex(ctx: CommandContext, args: Args, reply: ReplyWriter): voi
   if (!writeHash(ctx, reply) || !options.read(ctx, args, false, reply)) return;
   const { count } = options.block;
   const first = options.block.at + 2;
-  const { deadline, removesDeadlines } = options;
-  const changes = ctx.entry !== 0 && (deadline !== NO_TIME || removesDeadlines);
+  const { expiry, removesExpiries } = options;
+  const changes = ctx.entry !== 0 && (expiry !== NO_TIME || removesExpiries);
   const { hashes } = ctx.ks.values;
-  if (changes && !roomForDeadlines(ctx, args, first, 1, count, reply)) return;
+  if (changes && !reserveForExpiries(ctx, args, first, 1, count, reply)) return;
   if (!changes) return replyValues(ctx, args, first, count, reply);
   outcomes.open(count);
   reply.array(count);
   for (let i = 0; i < count; i++) {
     // a repeated field is absent the second time if its deadline has passed
     replyValue(ctx, args, first + i, reply);
-    outcomes.put(i, changeDeadline(ctx, hashes, args, first + i, deadline));
+    outcomes.put(i, changeExpiry(ctx, hashes, args, first + i, expiry));
   }
-  settleDeadlines(ctx, args, deadline, first, 1);
+  settleExpiries(ctx, args, expiry, first, 1);
 }
 
 /** Sets the deadline of the field in argument `arg`, or removes it (NO_TIME). */
-function changeDeadline(ctx: CommandContext, hashes: Hashes, args: Args, arg: number, deadline: number): number {
-  if (deadline === NO_TIME) return persistField(hashes, args, arg);
+function changeExpiry(ctx: CommandContext, hashes: Hashes, args: Args, arg: number, expiry: number): number {
+  if (expiry === NO_TIME) return persistField(hashes, args, arg);
   const place = hashes.find(args.buf, args.starts[arg], args.ends[arg]);
-  return place === 0 ? NO_FIELD : giveDeadline(ctx, hashes, args, arg, place, deadline);
+  return place === 0 ? NO_FIELD : giveExpiry(ctx, hashes, args, arg, place, expiry);
 }
 
 /** Signals and journals the changed deadlines, by the outcomes, and stores the hash. */
-function settleDeadlines(ctx: CommandContext, args: Args, deadline: number, first: number, step: number): void {
+function settleExpiries(ctx: CommandContext, args: Args, expiry: number, first: number, step: number): void {
   const done = outcomes.howMany(DONE);
-  const removesDeadlines = deadline === NO_TIME;
+  const removesExpiries = expiry === NO_TIME;
   if (done > 0) {
-    ctx.signalModified(1, removesDeadlines ? HASH_EVENT.hpersist : HASH_EVENT.hexpire, done);
-    const name = removesDeadlines ? 'HPERSIST' : 'HPEXPIREAT';
-    outcomes.journal(ctx, args, name, removesDeadlines ? -1 : deadline, DONE, first, step);
+    ctx.signalModified(1, removesExpiries ? HASH_EVENT.hpersist : HASH_EVENT.hexpire, done);
+    const name = removesExpiries ? 'HPERSIST' : 'HPEXPIREAT';
+    outcomes.journal(ctx, args, name, removesExpiries ? -1 : expiry, DONE, first, step);
   }
   if (outcomes.howMany(DELETED) > 0) settleDeleted(ctx, args, first, step);
   else if (done > 0) storeHash(ctx);
@@ -207,16 +207,16 @@ export function hsetex(ctx: CommandContext, args: Args, reply: ReplyWriter): voi
   if (!options.read(ctx, args, true, reply) || !writeHash(ctx, reply)) return;
   const pairs = options.block.count;
   const first = options.block.at + 2;
-  const { deadline, keepsDeadlines } = options;
+  const { expiry, keepsExpiries } = options;
   const { hashes } = ctx.ks.values;
   if (!conditionHolds(ctx, hashes, args, first, pairs)) return reply.integer(0);
-  const hasPassed = deadline !== NO_TIME && deadline <= ctx.expiryMs;
+  const hasPassed = expiry !== NO_TIME && expiry <= ctx.expiryMs;
   if (hasPassed && ctx.entry === 0) return reply.integer(1);
-  if (!hasPassed && !roomForPairs(ctx, args, first, 2, pairs, reply)) return;
-  if (deadline !== NO_TIME && ctx.entry !== 0 && !roomForDeadlines(ctx, args, first, 2, pairs, reply)) return;
+  if (!hasPassed && !reserveForPairs(ctx, args, first, 2, pairs, reply)) return;
+  if (expiry !== NO_TIME && ctx.entry !== 0 && !reserveForExpiries(ctx, args, first, 2, pairs, reply)) return;
   outcomes.open(pairs);
   if (hasPassed) deletePairs(ctx, hashes, args, first, pairs);
-  else setPairs(ctx, hashes, args, first, pairs, deadline, keepsDeadlines);
+  else setPairs(ctx, hashes, args, first, pairs, expiry, keepsExpiries);
   reply.integer(1);
 }
 
@@ -247,25 +247,25 @@ function setPairs(
   args: Args,
   first: number,
   pairs: number,
-  deadline: number,
-  keepsDeadlines: boolean,
+  expiry: number,
+  keepsExpiries: boolean,
 ): void {
   if (ctx.entry === 0) openNew(ctx, hashes, args, first, pairs);
   else hashes.expect(pairs);
-  if (deadline !== NO_TIME) hashes.makeTimed();
+  if (expiry !== NO_TIME) hashes.makeTimed();
   for (let i = 0; i < pairs; i++) {
     const arg = first + i * 2;
     const { buf, starts, ends } = args;
-    const present = keepsDeadlines ? hashes.locate(buf, starts[arg], ends[arg]) : 0;
+    const present = keepsExpiries ? hashes.locate(buf, starts[arg], ends[arg]) : 0;
     outcomes.put(i, present !== 0 && hashes.isLapsed(present) ? EXPIRED : DONE);
-    setPair(ctx, hashes, args, arg, arg + 1, keepsDeadlines);
-    if (deadline !== NO_TIME) hashes.setDeadline(hashes.locate(buf, starts[arg], ends[arg]), deadline);
+    setPair(ctx, hashes, args, arg, arg + 1, keepsExpiries);
+    if (expiry !== NO_TIME) hashes.setExpiry(hashes.locate(buf, starts[arg], ends[arg]), expiry);
   }
   if (ctx.entry === 0) createHash(ctx, args);
   storeHash(ctx);
   ctx.signalModified(1, HASH_EVENT.hset, pairs);
-  if (deadline !== NO_TIME) ctx.signalModified(1, HASH_EVENT.hexpire, 0);
-  journalPairs(ctx, args, first, pairs, deadline, keepsDeadlines);
+  if (expiry !== NO_TIME) ctx.signalModified(1, HASH_EVENT.hexpire, 0);
+  journalPairs(ctx, args, first, pairs, expiry, keepsExpiries);
 }
 
 /** Journals an HSETEX without conditions and with an absolute time. HPERSIST removes the old deadlines of fields that had expired. */
@@ -274,16 +274,16 @@ function journalPairs(
   args: Args,
   first: number,
   pairs: number,
-  deadline: number,
+  expiry: number,
   keeps: boolean,
 ): void {
-  const isTimed = deadline !== NO_TIME;
+  const isTimed = expiry !== NO_TIME;
   const effect = ctx.effect(1, 4 + pairs * 2 + (isTimed ? 2 : keeps ? 1 : 0));
   effect.argText('HSETEX');
   effect.arg(args.buf, args.starts[1], args.ends[1]);
   if (isTimed) {
     effect.argText('PXAT');
-    effect.argNumber(deadline);
+    effect.argNumber(expiry);
   } else if (keeps) {
     effect.argText('KEEPTTL');
   }

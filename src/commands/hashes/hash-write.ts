@@ -6,7 +6,7 @@ import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { MAX_LATCHED_COPY_BYTES } from '../../storage/keyspace/entry.ts';
 import { HASH_EVENT } from '../../storage/keyspace/key-events.ts';
 import type { Hashes } from '../../storage/types/hash-value.ts';
-import { createHash, roomForPairs, storeHash, writeHash } from './hash-access.ts';
+import { createHash, reserveForPairs, storeHash, writeHash } from './hash-access.ts';
 
 // V8 compiles a module's own constants as immediate values
 const MAX_LATCHED_BYTES = MAX_LATCHED_COPY_BYTES;
@@ -26,7 +26,7 @@ export function hmset(ctx: CommandContext, args: Args, reply: ReplyWriter): void
 
 /** Sets the fields from argument `first` on, each followed by its value. Returns the number of new fields, -1 after an error reply. */
 function setPairs(ctx: CommandContext, args: Args, first: number, pairs: number, reply: ReplyWriter): number {
-  if (!writeHash(ctx, reply) || !roomForPairs(ctx, args, first, 2, pairs, reply)) return -1;
+  if (!writeHash(ctx, reply) || !reserveForPairs(ctx, args, first, 2, pairs, reply)) return -1;
   const { hashes } = ctx.ks.values;
   if (ctx.entry === 0) openNew(ctx, hashes, args, first, pairs);
   else hashes.expect(pairs);
@@ -76,7 +76,7 @@ export function hsetnx(ctx: CommandContext, args: Args, reply: ReplyWriter): voi
   const present = ctx.entry === 0 ? 0 : hashes.locate(buf, starts[2], ends[2]);
   const lapsed = present !== 0 && hashes.isLapsed(present);
   if (present !== 0 && !lapsed) return reply.integer(0);
-  if (!roomForPairs(ctx, args, 2, 2, 1, reply)) return;
+  if (!reserveForPairs(ctx, args, 2, 2, 1, reply)) return;
   if (ctx.entry === 0) openNew(ctx, hashes, args, 2, 1);
   setPair(ctx, hashes, args, 2, 3, false);
   if (ctx.entry === 0) createHash(ctx, args);

@@ -4,7 +4,7 @@ import type { CommandContext } from '../../engine/api/command-context.ts';
 import type { Session } from '../../engine/api/session.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
-import { KEEP_DEADLINE } from '../../storage/keyspace/entry.ts';
+import { KEEP_EXPIRY } from '../../storage/keyspace/entry.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 import {
   denseRegister,
@@ -45,7 +45,7 @@ function makeDense(ctx: CommandContext, h: number, reply: ReplyWriter): boolean 
     reply.error(DAMAGED);
     return false;
   }
-  storeBytes(ctx, 2, scratch.buf, scratch.length, KEEP_DEADLINE, h, true);
+  storeBytes(ctx, 2, scratch.buf, scratch.length, KEEP_EXPIRY, h, true);
   // Redis has no event for this change
   ctx.dirty++;
   const { args } = ctx;

@@ -4,7 +4,7 @@ import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
-import { KEEP_DEADLINE, TYPE_STRING } from '../../storage/keyspace/entry.ts';
+import { KEEP_EXPIRY, TYPE_STRING } from '../../storage/keyspace/entry.ts';
 import { STRING_EVENT } from '../../storage/keyspace/key-events.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 import {
@@ -88,7 +88,7 @@ function addToScratch(ctx: CommandContext, args: Args, first: number): number {
 /** Makes the scratch value the value of key argument `arg`, without a cached cardinality. */
 function storeScratch(ctx: CommandContext, arg: number, old: number): void {
   scratch.forgetCardinality();
-  storeBytes(ctx, arg, scratch.buf, scratch.length, KEEP_DEADLINE, old, true);
+  storeBytes(ctx, arg, scratch.buf, scratch.length, KEEP_EXPIRY, old, true);
 }
 
 function addToDense(ctx: CommandContext, args: Args, h: number): number {

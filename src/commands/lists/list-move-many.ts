@@ -11,14 +11,14 @@ import { ERR } from '../../engine/api/errors.ts';
 import { typedWrite } from '../../engine/api/typed-entry.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
-import { NO_DEADLINE, TYPE_LIST } from '../../storage/keyspace/entry.ts';
+import { NO_EXPIRY, TYPE_LIST } from '../../storage/keyspace/entry.ts';
 import { ScoreCollector } from '../../storage/types/score-collector.ts';
 import { atLeastArgument } from '../sorted-sets/sorted-set-arguments.ts';
 import { popEvent, pushEvent, settleRemoval, tailArgument } from './list-end.ts';
 import { effectPop } from './list-remove.ts';
 
 /** For new nodes and the growth of the table, besides the elements. */
-const MOVE_ROOM_BYTES = 512 * 1024;
+const MOVE_CAPACITY_BYTES = 512 * 1024;
 
 /** The arguments of LMOVEM and BLMOVEM. */
 export class MoveManyRequest {
@@ -78,7 +78,7 @@ export function moveMany(ctx: CommandContext, args: Args, request: MoveManyReque
   lists.open(sourceSpace.structure(source), sourceSpace.encodingOf(source));
   collect(ctx, 1, request.fromTail ? length - count : 0, count);
   const { ks } = ctx;
-  if (!ks.reserve(ks.values.lists.growthBytes(count, block.memberBytes) * 2 + MOVE_ROOM_BYTES)) {
+  if (!ks.reserve(ks.values.lists.growthBytes(count, block.memberBytes) * 2 + MOVE_CAPACITY_BYTES)) {
     reply.error(ERR.OOM);
     return false;
   }
@@ -139,7 +139,7 @@ function push(ctx: CommandContext, h: number, toTail: boolean, isReversed: boole
   const { root, encoding } = lists;
   const { buf, starts, ends } = ctx.args;
   if (h !== 0) ks.setStructure(h, root, encoding);
-  else ks.createStructure(ctx.db, ctx.hashOf(2), buf, starts[2], ends[2], TYPE_LIST, root, encoding, NO_DEADLINE, 0);
+  else ks.createStructure(ctx.db, ctx.hashOf(2), buf, starts[2], ends[2], TYPE_LIST, root, encoding, NO_EXPIRY, 0);
   ctx.signalModified(2, pushEvent(toTail), count);
 }
 

@@ -11,7 +11,7 @@ import { pushBytes } from './list-push.ts';
 import { effectPop } from './list-remove.ts';
 
 /** For a new node and the growth of the table, besides the element. */
-const MOVE_ROOM_BYTES = 512 * 1024;
+const MOVE_CAPACITY_BYTES = 512 * 1024;
 
 /** A copy of the moved element, because both lists change. */
 let carried = Buffer.alloc(256);
@@ -37,7 +37,7 @@ export function moveElement(
   const same = target === source && ctx.ks === sourceSpace;
   const bytes = carry(ctx, from, source, fromTail);
   const ks = ctx.space(to);
-  if (!ks.reserve(bytes * 2 + MOVE_ROOM_BYTES)) {
+  if (!ks.reserve(bytes * 2 + MOVE_CAPACITY_BYTES)) {
     reply.error(ERR.OOM);
     return false;
   }

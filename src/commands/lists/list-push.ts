@@ -6,7 +6,7 @@ import { longArgument } from '../../engine/api/integer-arguments.ts';
 import { typedWrite } from '../../engine/api/typed-entry.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
-import { NO_DEADLINE, TYPE_LIST } from '../../storage/keyspace/entry.ts';
+import { NO_EXPIRY, TYPE_LIST } from '../../storage/keyspace/entry.ts';
 import { LIST_EVENT } from '../../storage/keyspace/key-events.ts';
 import { pushEvent } from './list-end.ts';
 
@@ -43,7 +43,7 @@ function link(ctx: CommandContext, arg: number, h: number): void {
   if (h !== 0) return ks.setStructure(h, lists.root, lists.encoding);
   const { buf, starts, ends } = ctx.args;
   const { root, encoding } = lists;
-  ks.createStructure(ctx.db, ctx.hashOf(arg), buf, starts[arg], ends[arg], TYPE_LIST, root, encoding, NO_DEADLINE, 0);
+  ks.createStructure(ctx.db, ctx.hashOf(arg), buf, starts[arg], ends[arg], TYPE_LIST, root, encoding, NO_EXPIRY, 0);
 }
 
 /** LPUSH and RPUSH; with `onlyPresent` LPUSHX and RPUSHX. */
@@ -56,7 +56,7 @@ export function push(ctx: CommandContext, args: Args, atTail: boolean, onlyPrese
   const elements = args.count - 2;
   let bytes = 0;
   for (let i = 2; i < args.count; i++) bytes += args.length(i);
-  if (!roomFor(ctx, elements, bytes, reply)) return;
+  if (!reserveFor(ctx, elements, bytes, reply)) return;
   const { buf, starts, ends } = args;
   if (h === 0) lists.create(elements, bytes, bytes + elements * 2);
   else lists.open(ks.structure(h), ks.encodingOf(h));
@@ -70,7 +70,7 @@ export function push(ctx: CommandContext, args: Args, atTail: boolean, onlyPrese
 }
 
 /** Reserves memory for this many more elements; false after an error reply. */
-function roomFor(ctx: CommandContext, elements: number, bytes: number, reply: ReplyWriter): boolean {
+function reserveFor(ctx: CommandContext, elements: number, bytes: number, reply: ReplyWriter): boolean {
   const need = ctx.ks.values.lists.growthBytes(elements, bytes);
   if (need <= SMALL_GROWTH_BYTES || ctx.reserve(need)) return true;
   reply.error(ERR.OOM);
@@ -86,7 +86,7 @@ export function linsert(ctx: CommandContext, args: Args, reply: ReplyWriter): vo
   const { ks } = ctx;
   const { lists } = ks.values;
   const { buf, starts, ends } = args;
-  if (!roomFor(ctx, 1, args.length(4), reply)) return;
+  if (!reserveFor(ctx, 1, args.length(4), reply)) return;
   lists.open(ks.structure(h), ks.encodingOf(h));
   lists.expect(1, args.length(4));
   ks.setStructure(h, lists.root, lists.encoding);
@@ -110,7 +110,7 @@ export function lset(ctx: CommandContext, args: Args, reply: ReplyWriter): void 
   const { lists } = ks.values;
   const count = lists.count(ks.structure(h), ks.encodingOf(h));
   if (index >= count || index < -count) return reply.error(INDEX_OUT_OF_RANGE);
-  if (!roomFor(ctx, 1, args.length(3), reply)) return;
+  if (!reserveFor(ctx, 1, args.length(3), reply)) return;
   const { buf, starts, ends } = args;
   lists.open(ks.structure(h), ks.encodingOf(h));
   // Redis also counts the new element as an additional one here

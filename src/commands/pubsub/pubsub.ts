@@ -11,7 +11,7 @@ import { shardOfSlot, slotOf } from '../../storage/keyspace/slot.ts';
 
 const NAME_TOO_LONG = 'ERR the name of a channel is too long';
 const MESSAGE_TOO_LONG = 'ERR the message is too long to be published';
-const NO_ROOM = 'OOM there is no room for another subscription';
+const NO_CAPACITY = 'OOM there is no room for another subscription';
 
 const SUBSCRIBED = ['subscribe', 'psubscribe', 'ssubscribe'];
 const UNSUBSCRIBED = ['unsubscribe', 'punsubscribe', 'sunsubscribe'];
@@ -29,7 +29,7 @@ export function subscribe(session: Session, args: Args, topic: number, reply: Re
   session.answersByPush = true;
   for (let i = 1; i < args.count; i++) {
     if (!pushes.subscribe(session, topic, args.text(i))) {
-      reply.error(NO_ROOM);
+      reply.error(NO_CAPACITY);
       break;
     }
     reply.push(3);

@@ -20,7 +20,7 @@ import { RdbWriter } from '../../storage/types/rdb-writer.ts';
 import { killRunning } from './script-cache.ts';
 
 const BAD_PAYLOAD = 'ERR DUMP payload version or checksum are wrong';
-const OUT_OF_ROOM = 'OOM there is no room for another library';
+const OUT_OF_CAPACITY = 'OOM there is no room for another library';
 
 function record(ctx: CommandContext, words: readonly (string | Buffer)[]): void {
   const effect = ctx.effectInAll(0, words.length);
@@ -65,7 +65,7 @@ export function functionLoad(ctx: CommandContext, args: Args, reply: ReplyWriter
 function replayLoad(ctx: CommandContext, code: Buffer, reply: ReplyWriter): void {
   const named = libraryName(code);
   if (typeof named === 'string') return reply.error(named);
-  if (!isRepeated(ctx) && !ctx.scripting!.store.putLibrary(named.name, code)) return reply.error(OUT_OF_ROOM);
+  if (!isRepeated(ctx) && !ctx.scripting!.store.putLibrary(named.name, code)) return reply.error(OUT_OF_CAPACITY);
   reply.bulkText(named.name);
 }
 
@@ -243,7 +243,7 @@ export function functionStats(session: Session, _args: Args, reply: ReplyWriter)
 function replyRunning(session: Session, reply: ReplyWriter): void {
   const { server } = session;
   const { store } = server.scripting;
-  const now = server.steadyMs();
+  const now = server.uptimeMs();
   const thread = store.slowThread(0, now);
   const running = thread === 0 ? null : store.description(thread);
   if (running === null) return reply.null();

@@ -59,7 +59,7 @@ export function scriptDebug(_session: Session, args: Args, reply: ReplyWriter): 
 export function killRunning(session: Session, kind: number, reply: ReplyWriter): void {
   const { server } = session;
   const { store } = server.scripting;
-  const thread = store.slowThread(0, server.steadyMs());
+  const thread = store.slowThread(0, server.uptimeMs());
   if (thread === 0 || store.runs(thread) !== kind) {
     if (thread !== 0) return reply.error(busyError(store.runs(thread)));
     return reply.error(NOTHING_RUNS);
@@ -72,7 +72,7 @@ export function killRunning(session: Session, kind: number, reply: ReplyWriter):
 export function busyRefusal({ server }: Session): string | null {
   const { store } = server.scripting;
   const threshold = server.settings.number('busy-reply-threshold');
-  const thread = threshold > 0 ? store.slowThread(threshold, server.steadyMs()) : 0;
+  const thread = threshold > 0 ? store.slowThread(threshold, server.uptimeMs()) : 0;
   return thread === 0 ? null : busyError(store.runs(thread));
 }
 

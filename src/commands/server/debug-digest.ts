@@ -6,12 +6,12 @@ import { wrongFormError } from '../../engine/api/errors.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { dataTypeOf } from '../../storage/keyspace/data-type-table.ts';
-import { NO_DEADLINE, TYPE_STRING } from '../../storage/keyspace/entry.ts';
+import { NO_EXPIRY, TYPE_STRING } from '../../storage/keyspace/entry.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 import { DIGEST_BYTES, mixInto, xorInto } from '../../storage/keyspace/value-digest.ts';
 import { forEachEntry } from '../generic/keys-scan.ts';
 
-const HAS_DEADLINE_MARK = Buffer.from('!!expire!!', 'latin1');
+const HAS_EXPIRY_MARK = Buffer.from('!!expire!!', 'latin1');
 
 function bigEndian(n: number): Buffer {
   const bytes = Buffer.alloc(4);
@@ -27,7 +27,7 @@ function addValue(digest: Buffer, ks: Keyspace, h: number): void {
     ks.value(h);
     mixInto(digest, ks.vBuf.subarray(ks.vStart, ks.vEnd));
   } else dataTypeOf(type).digest(digest, ks, h);
-  if (ks.deadlineOf(h) !== NO_DEADLINE) xorInto(digest, HAS_DEADLINE_MARK);
+  if (ks.expiryOf(h) !== NO_EXPIRY) xorInto(digest, HAS_EXPIRY_MARK);
 }
 
 /** DEBUG DIGEST: all databases of all held shards. */

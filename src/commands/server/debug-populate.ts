@@ -5,7 +5,7 @@ import { ERR, wrongFormError } from '../../engine/api/errors.ts';
 import type { Args } from '../../resp/args.ts';
 import { parseInteger } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
-import { NO_DEADLINE } from '../../storage/keyspace/entry.ts';
+import { NO_EXPIRY } from '../../storage/keyspace/entry.ts';
 
 /** An upper bound for the memory and journal bytes of a key, without those of key and value. */
 const EXTRA_BYTES = 1024;
@@ -41,8 +41,9 @@ function addKey(ctx: CommandContext, shard: number, key: Buffer, value: Buffer):
   const hash = ks.hasher.hash(key, 0, key.length);
   if (ks.find(db, hash, key, 0, key.length) !== 0) return true;
   const bytes = key.length + value.length + EXTRA_BYTES;
-  if (!ks.reserve(bytes + (ks.slots?.growthBytes(1) ?? 0)) || !ctx.records.hasRoom(shard, bytes, false)) return false;
-  ks.setString(db, hash, key, 0, key.length, value, 0, value.length, NO_DEADLINE, 0);
+  if (!ks.reserve(bytes + (ks.slots?.growthBytes(1) ?? 0)) || !ctx.records.hasCapacity(shard, bytes, false))
+    return false;
+  ks.setString(db, hash, key, 0, key.length, value, 0, value.length, NO_EXPIRY, 0);
   const effect = ctx.effectIn(ks, db, 3);
   effect.argText('SET');
   effect.arg(key, 0, key.length);

@@ -116,7 +116,7 @@ export function debugCheck(ctx: CommandContext, _args: Args, reply: ReplyWriter)
     for (let db = 0; db < ks.rootCount; db++) {
       if (ks.root(db) === 0) continue;
       ks.table.check(ks.root(db));
-      ks.deadlines.check(db);
+      ks.expiries.check(db);
       if (ks.slots === null) continue;
       const entries = new Set<number>();
       ks.forEach(db, (h) => entries.add(h));

@@ -72,7 +72,7 @@ export function swapdb(ctx: CommandContext, args: Args, reply: ReplyWriter): voi
   const databases = ctx.spaceOf(ctx.held[0]).databases;
   if (a < 0 || a >= databases || b < 0 || b >= databases) return reply.error(ERR.DB_INDEX);
   for (let i = 0; i < ctx.heldCount; i++)
-    if (!ctx.records.hasRoomForSwap(ctx, ctx.spaceOf(ctx.held[i]), a, b)) return reply.error(ERR.JOURNAL_FULL);
+    if (!ctx.records.hasCapacityForSwap(ctx, ctx.spaceOf(ctx.held[i]), a, b)) return reply.error(ERR.JOURNAL_FULL);
   const effect = ctx.effectInAll(ctx.db, 3);
   effect.argText('SWAPDB');
   effect.argNumber(a);

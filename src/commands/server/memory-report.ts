@@ -38,7 +38,7 @@ class MemoryStats {
   readonly journals: number;
   readonly keys: number;
   /** Databases with keys. */
-  readonly databases: { db: number; table: number; deadlines: number }[] = [];
+  readonly databases: { db: number; table: number; expiries: number }[] = [];
   /** Tables, deadline heaps, scripts and buffers of connections. `used` does not include journals, so they do not count here. */
   overhead = 0;
 
@@ -60,11 +60,11 @@ class MemoryStats {
       const here = sum(spaces, (space) => space.count(db));
       if (here === 0) continue;
       const table = sum(spaces, (space) => tableBytes(space, db));
-      const deadlines = sum(spaces, (space) => space.deadlines.bytes(db));
-      this.overhead += table + deadlines;
+      const expiries = sum(spaces, (space) => space.expiries.bytes(db));
+      this.overhead += table + expiries;
       if (db >= server.databases) continue;
       keys += here;
-      this.databases.push({ db, table, deadlines });
+      this.databases.push({ db, table, expiries });
     }
     this.keys = keys;
   }
@@ -114,11 +114,11 @@ export function memoryStats(session: Session, _args: Args, reply: ReplyWriter): 
   ];
   reply.map(head.length + databases.length + tail.length);
   for (const figure of head) replyFigure(reply, ...figure);
-  for (const { db, table, deadlines } of databases) {
+  for (const { db, table, expiries } of databases) {
     reply.bulkText(`db.${db}`);
     reply.map(2);
     replyFigure(reply, 'overhead.hashtable.main', table);
-    replyFigure(reply, 'overhead.hashtable.expires', deadlines);
+    replyFigure(reply, 'overhead.hashtable.expires', expiries);
   }
   for (const figure of tail) replyFigure(reply, ...figure);
 }
@@ -161,7 +161,7 @@ export function memoryMallocStats(session: Session, _args: Args, reply: ReplyWri
   const lines = spaces.map(
     ({ arena }, shard) =>
       `shard ${shard}: ${arena.liveBlocks()} blocks of ${arena.liveBytes()} bytes, ` +
-      `pages in use ${arena.usedPageBytes()} bytes, touched ${arena.committedBytes()} bytes, room ${arena.roomBytes()} bytes`,
+      `pages in use ${arena.usedPageBytes()} bytes, touched ${arena.committedBytes()} bytes, room ${arena.freeBytes()} bytes`,
   );
   reply.verbatim(`skein-arena\n${lines.join('\n')}\n`, 'txt');
 }

@@ -11,7 +11,7 @@ import { busyRefusal } from '../scripting/script-cache.ts';
 /** When the running script began, or else the present, in unix microseconds. Most scripts never ask, so none reads the clock for this. */
 function startMicros({ server }: Session): number {
   const { store } = server.scripting;
-  const elapsedMs = store.runsOn(server.thread) ? store.runsForMs(server.thread, server.steadyMs()) : 0;
+  const elapsedMs = store.runsOn(server.thread) ? store.runsForMs(server.thread, server.uptimeMs()) : 0;
   return server.clockMicros() - Math.floor(elapsedMs * 1000);
 }
 

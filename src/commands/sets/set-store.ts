@@ -3,7 +3,7 @@
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
-import { NO_DEADLINE, TYPE_SET } from '../../storage/keyspace/entry.ts';
+import { NO_EXPIRY, TYPE_SET } from '../../storage/keyspace/entry.ts';
 import { GENERIC_EVENT, type KeyEvent } from '../../storage/keyspace/key-events.ts';
 import type { ScoreCollector } from '../../storage/types/score-collector.ts';
 import { SET_ENCODING, type Sets } from '../../storage/types/set-value.ts';
@@ -41,7 +41,7 @@ export function createSet(ctx: CommandContext, arg: number, sets: Sets): number 
   const { root, encoding } = sets;
   const hash = ctx.hashOf(arg);
   return ctx.ks.createStructure(
-    ...([ctx.db, hash, buf, starts[arg], ends[arg], TYPE_SET, root, encoding, NO_DEADLINE, 0] as const),
+    ...([ctx.db, hash, buf, starts[arg], ends[arg], TYPE_SET, root, encoding, NO_EXPIRY, 0] as const),
   );
 }
 
@@ -98,7 +98,7 @@ export function storeMembers(
   const { buf, starts: from, ends: to } = ctx.args;
   const hash = ctx.hashOf(arg);
   ks.createStructure(
-    ...([ctx.db, hash, buf, from[arg], to[arg], TYPE_SET, sets.root, sets.encoding, NO_DEADLINE, old] as const),
+    ...([ctx.db, hash, buf, from[arg], to[arg], TYPE_SET, sets.root, sets.encoding, NO_EXPIRY, old] as const),
   );
   ctx.signalModified(arg, event);
   if (ctx.heldCount > 1) ctx.effectValue(arg);

@@ -6,7 +6,7 @@ import { typedWrite } from '../../engine/api/typed-entry.ts';
 import type { Args } from '../../resp/args.ts';
 import { parseFloatStrict } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
-import { NO_DEADLINE, TYPE_SORTED_SET } from '../../storage/keyspace/entry.ts';
+import { NO_EXPIRY, TYPE_SORTED_SET } from '../../storage/keyspace/entry.ts';
 import { SORTED_SET_EVENT } from '../../storage/keyspace/key-events.ts';
 import { MAX_MEMBER_BYTES } from '../../storage/types/sorted-set-index.ts';
 import { ADD_FLAG, ADD_RESULT } from '../../storage/types/sorted-set-value.ts';
@@ -66,25 +66,25 @@ function conflictOf(flags: number, pairs: number): string | null {
 /** Adds the pairs of score and member from argument `first` on, and replies. */
 export function addPairs(ctx: CommandContext, args: Args, first: number, flags: number, reply: ReplyWriter): void {
   const pairs = (args.count - first) >> 1;
-  const room = roomForScores(pairs);
+  const capacity = reserveForScores(pairs);
   for (let i = 0; i < pairs; i++) {
     const arg = first + i * 2;
     const score = parseFloatStrict(args.buf, args.starts[arg], args.ends[arg]);
     if (Number.isNaN(score)) return reply.error(ERR.NOT_FLOAT);
-    room[i] = score;
+    capacity[i] = score;
   }
   addScored(ctx, args, first + 1, 2, pairs, flags, reply);
 }
 
 /** The buffer from which `addScored` takes the scores of `pairs` members. */
-export function roomForScores(pairs: number): Float64Array {
+export function reserveForScores(pairs: number): Float64Array {
   if (scores.length < pairs) scores = new Float64Array(pairs * 2);
   return scores;
 }
 
 /**
  * Adds the members at arguments first, first + step … to the sorted set at key argument 1, and replies. Their scores are in the
- * buffer of `roomForScores`. `flags`: ADD_FLAGs and CHANGED.
+ * buffer of `reserveForScores`. `flags`: ADD_FLAGs and CHANGED.
  */
 export function addScored(
   ctx: CommandContext,
@@ -148,5 +148,5 @@ function createAt(ctx: CommandContext, args: Args): number {
   const { root, encoding } = ks.values.sortedSets;
   const { buf, starts, ends } = args;
   const hash = ctx.hashOf(1);
-  return ks.createStructure(ctx.db, hash, buf, starts[1], ends[1], TYPE_SORTED_SET, root, encoding, NO_DEADLINE, 0);
+  return ks.createStructure(ctx.db, hash, buf, starts[1], ends[1], TYPE_SORTED_SET, root, encoding, NO_EXPIRY, 0);
 }

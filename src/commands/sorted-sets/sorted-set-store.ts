@@ -4,7 +4,7 @@ import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
-import { NO_DEADLINE, TYPE_SORTED_SET } from '../../storage/keyspace/entry.ts';
+import { NO_EXPIRY, TYPE_SORTED_SET } from '../../storage/keyspace/entry.ts';
 import { GENERIC_EVENT, type KeyEvent } from '../../storage/keyspace/key-events.ts';
 import type { ScoreCollector } from '../../storage/types/score-collector.ts';
 import type { SortedSets } from '../../storage/types/sorted-set-value.ts';
@@ -74,7 +74,7 @@ export function storeCollected(
   const hash = ctx.hashOf(arg);
   const start = args.starts[arg];
   const end = args.ends[arg];
-  ks.createStructure(ctx.db, hash, args.buf, start, end, TYPE_SORTED_SET, root, encoding, NO_DEADLINE, old);
+  ks.createStructure(ctx.db, hash, args.buf, start, end, TYPE_SORTED_SET, root, encoding, NO_EXPIRY, old);
   ctx.signalModified(arg, event, changes);
   if (ctx.heldCount > 1) ctx.effectValue(arg);
   reply.integer(count);

@@ -5,7 +5,7 @@ import { ERR } from '../../engine/api/errors.ts';
 import { typedWrite } from '../../engine/api/typed-entry.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
-import { NO_DEADLINE, TYPE_STREAM } from '../../storage/keyspace/entry.ts';
+import { NO_EXPIRY, TYPE_STREAM } from '../../storage/keyspace/entry.ts';
 import { STREAM_EVENT } from '../../storage/keyspace/key-events.ts';
 import { ID_FORM, StreamId } from '../../storage/types/stream-id.ts';
 import { MAX_NODE_BYTES, STREAM_LAST_ID, type Streams } from '../../storage/types/stream-value.ts';
@@ -23,7 +23,7 @@ const lastId = new StreamId();
 /** Creates key argument `arg` with the stream `root`. */
 export function putStream(ctx: CommandContext, args: Args, arg: number, root: number): void {
   const { starts, ends, buf } = args;
-  ctx.ks.createStructure(ctx.db, ctx.hashOf(arg), buf, starts[arg], ends[arg], TYPE_STREAM, root, 0, NO_DEADLINE, 0);
+  ctx.ks.createStructure(ctx.db, ctx.hashOf(arg), buf, starts[arg], ends[arg], TYPE_STREAM, root, 0, NO_EXPIRY, 0);
 }
 
 /** Sets `id` to the id of the new entry; false: it would not be greater than `lastId`. */

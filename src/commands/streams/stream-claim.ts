@@ -86,7 +86,7 @@ function claimant(ctx: CommandContext, args: Args): number {
 }
 
 /** Reserves memory for a new consumer and `entries` claimed entries; false after an error reply. */
-function hasRoom(ctx: CommandContext, args: Args, entries: number, reply: ReplyWriter): boolean {
+function hasCapacity(ctx: CommandContext, args: Args, entries: number, reply: ReplyWriter): boolean {
   const { groups } = access.streams;
   const { pending } = groups;
   const refusal = nameRefusal(args, CONSUMER);
@@ -120,7 +120,7 @@ export function xclaim(ctx: CommandContext, args: Args, reply: ReplyWriter): voi
   if (!access.require(ctx, args, KEY, GROUP, true, reply) || !parseMinIdle(args, 'XCLAIM', reply)) return;
   let end = FIRST_ID;
   while (end < args.count && id.parse(args.buf, args.starts[end], args.ends[end], false) === ID_FORM.whole) end++;
-  if (!parseClaim(ctx, args, end, reply) || !hasRoom(ctx, args, end - FIRST_ID, reply)) return;
+  if (!parseClaim(ctx, args, end, reply) || !hasCapacity(ctx, args, end - FIRST_ID, reply)) return;
   const { groups } = access.streams;
   groups.loadLastId(access.group, present);
   let isAhead = lastId.compare(present) > 0;
@@ -197,7 +197,7 @@ export function xautoclaim(ctx: CommandContext, args: Args, reply: ReplyWriter):
   const { groups } = access.streams;
   const { pending } = groups;
   const tree = groups.pendingOf(access.group);
-  if (!hasRoom(ctx, args, Math.min(count, pending.tree.count(tree)), reply)) return;
+  if (!hasCapacity(ctx, args, Math.min(count, pending.tree.count(tree)), reply)) return;
   const consumer = claimant(ctx, args);
   deliveredMs = ctx.nowMs;
   const deleted: StreamId[] = [];

@@ -22,7 +22,7 @@ import { idArgument, isCharacterArgument, quoted, replyEntry, replyId, streamsOf
 import { effectClaim, effectConsumer, effectGroup } from './stream-effects.ts';
 import { nameRefusal } from './stream-group-lookup.ts';
 import { claimIdle, idleEntries, nextLookMs } from './stream-idle-claim.ts';
-import { finishStreams, replyStreamName, roomForIds } from './stream-read.ts';
+import { finishStreams, replyStreamName, reserveForIds } from './stream-read.ts';
 import { StreamReadRequest } from './stream-read-request.ts';
 
 const NONE: readonly number[] = [];
@@ -43,7 +43,7 @@ let key = 0;
 export function xreadgroup(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   const error = request.parse(args, true);
   if (error !== null) return reply.error(error);
-  roomForIds(after, request.keys);
+  reserveForIds(after, request.keys);
   let bytes = 0;
   for (let i = 0; i < request.keys; i++) {
     if (isElsewhere(ctx, i)) continue;

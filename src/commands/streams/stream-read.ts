@@ -24,14 +24,14 @@ const start = new StreamId();
 const greatest = new StreamId();
 
 /** Extends the array to at least `count` ids. */
-export function roomForIds(ids: StreamId[], count: number): void {
+export function reserveForIds(ids: StreamId[], count: number): void {
   while (ids.length < count) ids.push(new StreamId());
 }
 
 export function xread(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   const error = request.parse(args, false);
   if (error !== null) return reply.error(error);
-  roomForIds(after, request.keys);
+  reserveForIds(after, request.keys);
   for (let i = 0; i < request.keys; i++) if (!resolve(ctx, args, i, reply)) return;
   if (serveRead(ctx, args, reply)) return;
   const { firstKey, keys, blockMs } = request;

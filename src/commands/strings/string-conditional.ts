@@ -4,11 +4,11 @@ import { ERR } from '../../engine/api/errors.ts';
 import type { Args } from '../../resp/args.ts';
 import { parseInteger } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
-import { KEEP_DEADLINE, NO_DEADLINE, TYPE_STRING } from '../../storage/keyspace/entry.ts';
+import { KEEP_EXPIRY, NO_EXPIRY, TYPE_STRING } from '../../storage/keyspace/entry.ts';
 import { comparisonHolds, isComparable } from './string-comparison.ts';
-import { roomForPairs } from './string-multi.ts';
+import { reserveForPairs } from './string-multi.ts';
 import { COMPARISON_RULES, OPTION, SET_RULES, StringOptions } from './string-options.ts';
-import { setWithDeadline } from './string-set.ts';
+import { setWithExpiry } from './string-set.ts';
 import { equalsArgument, isStringOrAbsent, removeKey } from './string-value.ts';
 
 const NOT_A_STRING = 'ERR Key should be of string type if conditions are specified';
@@ -52,16 +52,16 @@ export function msetex(ctx: CommandContext, args: Args, reply: ReplyWriter): voi
   if (end > args.count) return reply.error('ERR wrong number of key-value pairs');
   if (!options.read(args, end, MSETEX_RULES, ctx.isRecord)) return reply.error(ERR.SYNTAX);
   const { bits } = options;
-  let deadline = (bits & OPTION.keepttl) !== 0 ? KEEP_DEADLINE : NO_DEADLINE;
+  let expiry = (bits & OPTION.keepttl) !== 0 ? KEEP_EXPIRY : NO_EXPIRY;
   if (options.hasTime) {
-    deadline = options.deadline(args, ctx.nowMs, 'msetex', reply);
-    if (Number.isNaN(deadline)) return;
+    expiry = options.expiry(args, ctx.nowMs, 'msetex', reply);
+    if (Number.isNaN(expiry)) return;
   }
   if ((bits & (OPTION.nx | OPTION.xx)) !== 0) {
     const wanted = (bits & OPTION.xx) !== 0;
     for (let i = FIRST_KEY; i < end; i += 2) if ((ctx.findWrite(i) !== 0) !== wanted) return reply.integer(0);
   }
-  if (!roomForPairs(ctx, args, FIRST_KEY, end, reply)) return;
-  for (let i = FIRST_KEY; i < end; i += 2) setWithDeadline(ctx, args, i, i + 1, deadline, ctx.findWrite(i));
+  if (!reserveForPairs(ctx, args, FIRST_KEY, end, reply)) return;
+  for (let i = FIRST_KEY; i < end; i += 2) setWithExpiry(ctx, args, i, i + 1, expiry, ctx.findWrite(i));
   reply.integer(1);
 }

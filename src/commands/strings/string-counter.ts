@@ -9,7 +9,7 @@ import type { Args } from '../../resp/args.ts';
 import { addLongDoubles, formatLongDouble, LONG_DOUBLE_ZERO, parseLongDouble } from '../../resp/long-double.ts';
 import { isInt64, parseInt64, parseInteger, writeInteger } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
-import { KEEP_DEADLINE } from '../../storage/keyspace/entry.ts';
+import { KEEP_EXPIRY } from '../../storage/keyspace/entry.ts';
 import { STRING_EVENT } from '../../storage/keyspace/key-events.ts';
 import { isStringOrAbsent, storeBytes } from './string-value.ts';
 
@@ -33,7 +33,7 @@ export function add(ctx: CommandContext, by: number, reply: ReplyWriter): void {
   }
   const sum = value + by;
   if (!Number.isSafeInteger(sum)) return addBig(ctx, BigInt(by), reply);
-  storeBytes(ctx, 1, digits, writeInteger(digits, 0, sum), KEEP_DEADLINE, h, false);
+  storeBytes(ctx, 1, digits, writeInteger(digits, 0, sum), KEEP_EXPIRY, h, false);
   ctx.signalModified(1, INCRBY);
   reply.integer(sum);
 }
@@ -52,7 +52,7 @@ function addBig(ctx: CommandContext, by: bigint, reply: ReplyWriter): void {
   const sum = value + by;
   if (!isInt64(sum)) return reply.error(ERR.OVERFLOW);
   const length = digits.write(sum.toString(), 0, 'latin1');
-  storeBytes(ctx, 1, digits, length, KEEP_DEADLINE, h, false);
+  storeBytes(ctx, 1, digits, length, KEEP_EXPIRY, h, false);
   ctx.signalModified(1, INCRBY);
   reply.bigInteger(sum);
 }
@@ -80,7 +80,7 @@ export function incrbyfloat(ctx: CommandContext, args: Args, reply: ReplyWriter)
   if (sum.range !== 'finite') return reply.error(NOT_FINITE);
   const text = formatLongDouble(sum);
   const bytes = Buffer.from(text, 'latin1');
-  storeBytes(ctx, 1, bytes, bytes.length, KEEP_DEADLINE, h, false);
+  storeBytes(ctx, 1, bytes, bytes.length, KEEP_EXPIRY, h, false);
   ctx.signalModified(1, STRING_EVENT.incrbyfloat);
   reply.bulkText(text);
   const effect = ctx.effect(1, 4);

@@ -5,22 +5,22 @@ import { ERR } from '../../engine/api/errors.ts';
 import { longArgument } from '../../engine/api/integer-arguments.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
-import { NO_DEADLINE } from '../../storage/keyspace/entry.ts';
+import { NO_EXPIRY } from '../../storage/keyspace/entry.ts';
 import { STRING_EVENT } from '../../storage/keyspace/key-events.ts';
-import { isStringOrAbsent, lengthAllowed, resize, roomFor, store } from './string-value.ts';
+import { isStringOrAbsent, lengthAllowed, reserveFor, resize, store } from './string-value.ts';
 
 export function append(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   const h = ctx.findWrite(1);
   const ks = ctx.ks;
   const added = args.length(2);
   if (h === 0) {
-    store(ctx, args, 1, 2, NO_DEADLINE, 0);
+    store(ctx, args, 1, 2, NO_EXPIRY, 0);
     ctx.signalModified(1, STRING_EVENT.append);
     return reply.integer(added);
   }
   if (!isStringOrAbsent(ks, h, reply)) return;
   const total = ks.valueBytes(h) + added;
-  if (!lengthAllowed(ctx, total, reply) || !roomFor(ctx, total, reply)) return;
+  if (!lengthAllowed(ctx, total, reply) || !reserveFor(ctx, total, reply)) return;
   resize(ctx, 1, h, total);
   args.buf.copy(ks.vBuf, ks.vEnd - added, args.starts[2], args.ends[2]);
   ctx.signalModified(1, STRING_EVENT.append);
@@ -39,7 +39,7 @@ export function setrange(ctx: CommandContext, args: Args, reply: ReplyWriter): v
   if (patched === 0) return reply.integer(present);
   if (!lengthAllowed(ctx, offset + patched, reply)) return;
   const total = Math.max(present, offset + patched);
-  if (!roomFor(ctx, total, reply)) return;
+  if (!reserveFor(ctx, total, reply)) return;
   resize(ctx, 1, h, total);
   args.buf.copy(ks.vBuf, ks.vStart + offset, args.starts[3], args.ends[3]);
   ctx.signalModified(1, STRING_EVENT.setrange);

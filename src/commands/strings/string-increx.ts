@@ -19,9 +19,9 @@ import {
 } from '../../resp/long-double.ts';
 import { isInt64, parseInt64 } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
-import { KEEP_DEADLINE, NO_DEADLINE } from '../../storage/keyspace/entry.ts';
+import { KEEP_EXPIRY, NO_EXPIRY } from '../../storage/keyspace/entry.ts';
 import { GENERIC_EVENT, STRING_EVENT } from '../../storage/keyspace/key-events.ts';
-import { deadlineArgument } from './string-options.ts';
+import { expiryArgument } from './string-options.ts';
 import { isStringOrAbsent, removeKey, storeBytes } from './string-value.ts';
 
 // ---- arithmetic: 64-bit integers, or long doubles
@@ -133,17 +133,17 @@ function isExcluded(word: Word): boolean {
 }
 
 /** The new deadline; NaN after an error reply. */
-function newDeadline(ctx: CommandContext, args: Args, reply: ReplyWriter): number {
-  if (given.persist !== 0) return NO_DEADLINE;
+function newExpiry(ctx: CommandContext, args: Args, reply: ReplyWriter): number {
+  if (given.persist !== 0) return NO_EXPIRY;
   const at = given.ex || given.px || given.exat || given.pxat;
   if (at === 0 && given.enx !== 0) {
     reply.error('ERR ENX flag requires an expiration');
     return Number.NaN;
   }
-  if (at === 0) return KEEP_DEADLINE;
+  if (at === 0) return KEEP_EXPIRY;
   const unitMs = given.ex !== 0 || given.exat !== 0 ? 1000 : 1;
   const baseMs = given.ex !== 0 || given.px !== 0 ? ctx.nowMs : 0;
-  return deadlineArgument(args, at, unitMs, baseMs, 'increx', reply);
+  return expiryArgument(args, at, unitMs, baseMs, 'increx', reply);
 }
 
 // ---- the command
@@ -178,8 +178,8 @@ function increase<N>(ctx: CommandContext, args: Args, kind: Arithmetic<N>, by: n
   const highest = operand(args, given.ubound, kind.max, 'UBOUND', kind, reply);
   if (highest === null) return;
   if (kind.isLess(highest, lowest)) return reply.error("ERR LBOUND can't be greater than UBOUND");
-  const deadline = newDeadline(ctx, args, reply);
-  if (Number.isNaN(deadline)) return;
+  const expiry = newExpiry(ctx, args, reply);
+  if (Number.isNaN(expiry)) return;
 
   const h = ctx.findWrite(1);
   const { ks } = ctx;
@@ -195,8 +195,8 @@ function increase<N>(ctx: CommandContext, args: Args, kind: Arithmetic<N>, by: n
   const applied = kind.subtract(after, before);
   if (!kind.fits(applied)) return reply.error(`ERR applied increment would ${kind.overflow}`);
   replyPair(kind, after, applied, reply);
-  const keepsDeadline = given.enx !== 0 && h !== 0 && ks.deadlineOf(h) !== NO_DEADLINE;
-  storeResult(ctx, args, kind.text(after), keepsDeadline ? KEEP_DEADLINE : deadline, h, kind.event);
+  const keepsExpiry = given.enx !== 0 && h !== 0 && ks.expiryOf(h) !== NO_EXPIRY;
+  storeResult(ctx, args, kind.text(after), keepsExpiry ? KEEP_EXPIRY : expiry, h, kind.event);
 }
 
 function replyPair<N>(kind: Arithmetic<N>, value: N, applied: N, reply: ReplyWriter): void {
@@ -209,26 +209,26 @@ function storeResult(
   ctx: CommandContext,
   args: Args,
   text: string,
-  deadline: number,
+  expiry: number,
   h: number,
   event: typeof STRING_EVENT.incrby,
 ): void {
-  if (deadline >= 0 && deadline <= ctx.expiryMs) {
+  if (expiry >= 0 && expiry <= ctx.expiryMs) {
     if (h !== 0) removeKey(ctx, 1, h);
     return;
   }
-  const hadDeadline = h !== 0 && ctx.ks.deadlineOf(h) !== NO_DEADLINE;
+  const hadExpiry = h !== 0 && ctx.ks.expiryOf(h) !== NO_EXPIRY;
   const bytes = Buffer.from(text, 'latin1');
-  storeBytes(ctx, 1, bytes, bytes.length, deadline, h, false);
+  storeBytes(ctx, 1, bytes, bytes.length, expiry, h, false);
   ctx.signalModified(1, event);
-  if (deadline >= 0) ctx.signalModified(1, GENERIC_EVENT.expire, 0);
-  else if (deadline === NO_DEADLINE && hadDeadline) ctx.signalModified(1, GENERIC_EVENT.persist, 0);
-  const effect = ctx.effect(1, deadline === NO_DEADLINE ? 3 : deadline === KEEP_DEADLINE ? 4 : 5);
+  if (expiry >= 0) ctx.signalModified(1, GENERIC_EVENT.expire, 0);
+  else if (expiry === NO_EXPIRY && hadExpiry) ctx.signalModified(1, GENERIC_EVENT.persist, 0);
+  const effect = ctx.effect(1, expiry === NO_EXPIRY ? 3 : expiry === KEEP_EXPIRY ? 4 : 5);
   effect.argText('SET');
   effect.arg(args.buf, args.starts[1], args.ends[1]);
   effect.argText(text);
-  if (deadline === KEEP_DEADLINE) effect.argText('KEEPTTL');
-  if (deadline < 0) return;
+  if (expiry === KEEP_EXPIRY) effect.argText('KEEPTTL');
+  if (expiry < 0) return;
   effect.argText('PXAT');
-  effect.argNumber(deadline);
+  effect.argNumber(expiry);
 }

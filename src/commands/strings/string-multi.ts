@@ -4,7 +4,7 @@ import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
-import { NO_DEADLINE, TYPE_STRING } from '../../storage/keyspace/entry.ts';
+import { NO_EXPIRY, TYPE_STRING } from '../../storage/keyspace/entry.ts';
 import { STRING_EVENT } from '../../storage/keyspace/key-events.ts';
 import { replyValue, store } from './string-value.ts';
 
@@ -39,7 +39,13 @@ function pairsComplete(args: Args, reply: ReplyWriter, commandName: string): boo
  * Reserves memory in every shard for the pairs from argument `first` to `end` - 1 (rule "nothing fails under a latch"). False after an
  * OOM reply.
  */
-export function roomForPairs(ctx: CommandContext, args: Args, first: number, end: number, reply: ReplyWriter): boolean {
+export function reserveForPairs(
+  ctx: CommandContext,
+  args: Args,
+  first: number,
+  end: number,
+  reply: ReplyWriter,
+): boolean {
   if (end - first <= FEW_PAIRS * 2) return true;
   const needed = new Float64Array(ctx.shards);
   for (let i = first; i < end; i += 2) {
@@ -56,7 +62,7 @@ export function roomForPairs(ctx: CommandContext, args: Args, first: number, end
 function setPairs(ctx: CommandContext, args: Args): void {
   for (let i = 1; i < args.count; i += 2) {
     const h = ctx.findWrite(i);
-    store(ctx, args, i, i + 1, NO_DEADLINE, h);
+    store(ctx, args, i, i + 1, NO_EXPIRY, h);
     ctx.signalModified(i, STRING_EVENT.set);
   }
   // in one shard the journal gets the command itself
@@ -77,7 +83,7 @@ function effectOfShard(ctx: CommandContext, args: Args, shard: number): void {
 }
 
 export function mset(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
-  if (!pairsComplete(args, reply, 'mset') || !roomForPairs(ctx, args, 1, args.count, reply)) return;
+  if (!pairsComplete(args, reply, 'mset') || !reserveForPairs(ctx, args, 1, args.count, reply)) return;
   setPairs(ctx, args);
   reply.ok();
 }
@@ -85,7 +91,7 @@ export function mset(ctx: CommandContext, args: Args, reply: ReplyWriter): void 
 export function msetnx(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   if (!pairsComplete(args, reply, 'msetnx')) return;
   for (let i = 1; i < args.count; i += 2) if (ctx.findWrite(i) !== 0) return reply.integer(0);
-  if (!roomForPairs(ctx, args, 1, args.count, reply)) return;
+  if (!reserveForPairs(ctx, args, 1, args.count, reply)) return;
   setPairs(ctx, args);
   reply.integer(1);
 }

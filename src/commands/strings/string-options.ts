@@ -120,10 +120,10 @@ export class StringOptions {
   }
 
   /** The deadline in unix ms, where `hasTime`; NaN after an error reply. */
-  deadline(args: Args, nowMs: number, commandName: string, reply: ReplyWriter): number {
+  expiry(args: Args, nowMs: number, commandName: string, reply: ReplyWriter): number {
     const unitMs = (this.bits & SECONDS) !== 0 ? 1000 : 1;
     const baseMs = (this.bits & RELATIVE) !== 0 ? nowMs : 0;
-    return deadlineArgument(args, this.timeArg, unitMs, baseMs, commandName, reply);
+    return expiryArgument(args, this.timeArg, unitMs, baseMs, commandName, reply);
   }
 }
 
@@ -132,7 +132,7 @@ export class StringOptions {
  * A deadline that does not fit into 64 bits is an error, as in Redis. Skein stores 53 bits: later deadlines become the last one that
  * fits, in the year 287396.
  */
-export function deadlineArgument(
+export function expiryArgument(
   args: Args,
   index: number,
   unitMs: number,
@@ -141,8 +141,8 @@ export function deadlineArgument(
   reply: ReplyWriter,
 ): number {
   const given = parseInteger(args.buf, args.starts[index], args.ends[index]);
-  const deadline = given * unitMs + baseMs;
-  if (given > 0 && Number.isSafeInteger(deadline)) return deadline;
+  const expiry = given * unitMs + baseMs;
+  if (given > 0 && Number.isSafeInteger(expiry)) return expiry;
   const exact = parseInt64(args.buf, args.starts[index], args.ends[index]);
   if (exact === null) {
     reply.error(ERR.NOT_INTEGER);

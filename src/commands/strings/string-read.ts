@@ -5,9 +5,9 @@ import { ERR } from '../../engine/api/errors.ts';
 import { longArgument } from '../../engine/api/integer-arguments.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
-import { MAX_LATCHED_COPY_BYTES, NO_DEADLINE, TYPE_STRING } from '../../storage/keyspace/entry.ts';
+import { MAX_LATCHED_COPY_BYTES, NO_EXPIRY, TYPE_STRING } from '../../storage/keyspace/entry.ts';
 import { GENERIC_EVENT } from '../../storage/keyspace/key-events.ts';
-import { setDeadline } from '../generic/expire.ts';
+import { setExpiry } from '../generic/expire.ts';
 import { GETEX_RULES, OPTION, StringOptions } from './string-options.ts';
 import { isStringOrAbsent, removeKey, replyBytes, replyValue } from './string-value.ts';
 
@@ -57,18 +57,18 @@ export function getex(ctx: CommandContext, args: Args, reply: ReplyWriter): void
   if (h === 0) return reply.null();
   if (!isStringOrAbsent(ctx.ks, h, reply)) return;
   if (options.hasTime) {
-    const deadline = options.deadline(args, ctx.nowMs, 'getex', reply);
-    if (Number.isNaN(deadline)) return;
+    const expiry = options.expiry(args, ctx.nowMs, 'getex', reply);
+    if (Number.isNaN(expiry)) return;
     replyValue(ctx, h, reply);
-    return deadline <= ctx.expiryMs ? removeKey(ctx, 1, h) : setDeadline(ctx, args, h, deadline);
+    return expiry <= ctx.expiryMs ? removeKey(ctx, 1, h) : setExpiry(ctx, args, h, expiry);
   }
   replyValue(ctx, h, reply);
   if ((options.bits & OPTION.persist) !== 0) persistKey(ctx, args, h);
 }
 
 function persistKey(ctx: CommandContext, args: Args, h: number): void {
-  if (ctx.ks.deadlineOf(h) === NO_DEADLINE) return;
-  ctx.ks.setDeadline(ctx.db, h, NO_DEADLINE);
+  if (ctx.ks.expiryOf(h) === NO_EXPIRY) return;
+  ctx.ks.setExpiry(ctx.db, h, NO_EXPIRY);
   ctx.signalModified(1, GENERIC_EVENT.persist);
   const effect = ctx.effect(1, 2);
   effect.argText('PERSIST');

@@ -4,11 +4,11 @@ import { ERR } from '../../engine/api/errors.ts';
 import { isRoundedExpiry } from '../../engine/api/integer-arguments.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
-import { KEEP_DEADLINE, MAX_EXPIRY_MS, NO_DEADLINE } from '../../storage/keyspace/entry.ts';
+import { KEEP_EXPIRY, MAX_EXPIRY_MS, NO_EXPIRY } from '../../storage/keyspace/entry.ts';
 import { GENERIC_EVENT, STRING_EVENT } from '../../storage/keyspace/key-events.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 import { comparisonHolds, isComparable } from './string-comparison.ts';
-import { COMPARISONS, deadlineArgument, OPTION, SET_RULES, StringOptions } from './string-options.ts';
+import { COMPARISONS, expiryArgument, OPTION, SET_RULES, StringOptions } from './string-options.ts';
 import { isStringOrAbsent, removeKey, replyValue, store } from './string-value.ts';
 
 const SET = STRING_EVENT.set;
@@ -17,7 +17,7 @@ const options = new StringOptions();
 export function set(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   if (args.count !== 3) return setWithOptions(ctx, args, reply);
   const h = ctx.findWrite(1);
-  store(ctx, args, 1, 2, NO_DEADLINE, h);
+  store(ctx, args, 1, 2, NO_EXPIRY, h);
   ctx.signalModified(1, SET);
   reply.ok();
 }
@@ -25,11 +25,11 @@ export function set(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
 function setWithOptions(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   if (!options.read(args, 3, SET_RULES, ctx.isRecord)) return reply.error(ERR.SYNTAX);
   const { bits } = options;
-  let deadline = (bits & OPTION.keepttl) !== 0 ? KEEP_DEADLINE : NO_DEADLINE;
+  let expiry = (bits & OPTION.keepttl) !== 0 ? KEEP_EXPIRY : NO_EXPIRY;
   if (options.hasTime) {
     const isRounded = isRoundedExpiry(ctx, args, options.timeArg);
-    deadline = isRounded ? MAX_EXPIRY_MS : options.deadline(args, ctx.nowMs, 'set', reply);
-    if (Number.isNaN(deadline)) return;
+    expiry = isRounded ? MAX_EXPIRY_MS : options.expiry(args, ctx.nowMs, 'set', reply);
+    if (Number.isNaN(expiry)) return;
   }
   const wantsOld = (bits & OPTION.get) !== 0;
   const h = wantsOld ? ctx.findRead(1) : ctx.findWrite(1);
@@ -39,7 +39,7 @@ function setWithOptions(ctx: CommandContext, args: Args, reply: ReplyWriter): vo
   if (wantsOld) replyValue(ctx, h, reply);
   else if (met) reply.ok();
   else reply.null();
-  if (met) setWithDeadline(ctx, args, 1, 2, deadline, h);
+  if (met) setWithExpiry(ctx, args, 1, 2, expiry, h);
 }
 
 /** Does the old entry `h` (0: none) meet NX, XX or a comparison? True without any of them. */
@@ -55,34 +55,34 @@ function conditionMet(ks: Keyspace, h: number, args: Args, bits: number): boolea
  * Makes argument `valueArg` the value of key argument `keyArg`, whose entry is `h` (0: none), and journals a SET with the absolute
  * deadline. Removes the key if the deadline has passed (rule "expired keys stay gone").
  */
-export function setWithDeadline(
+export function setWithExpiry(
   ctx: CommandContext,
   args: Args,
   keyArg: number,
   valueArg: number,
-  deadline: number,
+  expiry: number,
   h: number,
 ): void {
-  if (deadline >= 0 && deadline <= ctx.expiryMs) {
+  if (expiry >= 0 && expiry <= ctx.expiryMs) {
     if (h !== 0) removeKey(ctx, keyArg, h);
     return;
   }
-  store(ctx, args, keyArg, valueArg, deadline, h);
+  store(ctx, args, keyArg, valueArg, expiry, h);
   ctx.signalModified(keyArg, SET);
-  if (deadline >= 0) ctx.signalModified(keyArg, GENERIC_EVENT.expire, 0);
-  const effect = ctx.effect(keyArg, deadline === NO_DEADLINE ? 3 : deadline === KEEP_DEADLINE ? 4 : 5);
+  if (expiry >= 0) ctx.signalModified(keyArg, GENERIC_EVENT.expire, 0);
+  const effect = ctx.effect(keyArg, expiry === NO_EXPIRY ? 3 : expiry === KEEP_EXPIRY ? 4 : 5);
   effect.argText('SET');
   effect.arg(args.buf, args.starts[keyArg], args.ends[keyArg]);
   effect.arg(args.buf, args.starts[valueArg], args.ends[valueArg]);
-  if (deadline === NO_DEADLINE) return;
-  if (deadline === KEEP_DEADLINE) return effect.argText('KEEPTTL');
+  if (expiry === NO_EXPIRY) return;
+  if (expiry === KEEP_EXPIRY) return effect.argText('KEEPTTL');
   effect.argText('PXAT');
-  effect.argNumber(deadline);
+  effect.argNumber(expiry);
 }
 
 export function setnx(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   if (ctx.findWrite(1) !== 0) return reply.integer(0);
-  store(ctx, args, 1, 2, NO_DEADLINE, 0);
+  store(ctx, args, 1, 2, NO_EXPIRY, 0);
   ctx.signalModified(1, SET);
   reply.integer(1);
 }
@@ -95,9 +95,9 @@ export function setExpiring(
   unitMs: number,
   reply: ReplyWriter,
 ): void {
-  const deadline = deadlineArgument(args, 2, unitMs, ctx.nowMs, commandName, reply);
-  if (Number.isNaN(deadline)) return;
-  setWithDeadline(ctx, args, 1, 3, deadline, ctx.findWrite(1));
+  const expiry = expiryArgument(args, 2, unitMs, ctx.nowMs, commandName, reply);
+  if (Number.isNaN(expiry)) return;
+  setWithExpiry(ctx, args, 1, 3, expiry, ctx.findWrite(1));
   reply.ok();
 }
 
@@ -105,7 +105,7 @@ export function getset(ctx: CommandContext, args: Args, reply: ReplyWriter): voi
   const h = ctx.findRead(1);
   if (!isStringOrAbsent(ctx.ks, h, reply)) return;
   replyValue(ctx, h, reply);
-  store(ctx, args, 1, 2, NO_DEADLINE, h);
+  store(ctx, args, 1, 2, NO_EXPIRY, h);
   ctx.signalModified(1, SET);
   // a replay need not read the old value
   const effect = ctx.effect(1, 3);

@@ -5,7 +5,7 @@ import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
-import { MAX_LATCHED_COPY_BYTES, NO_DEADLINE, TYPE_STRING } from '../../storage/keyspace/entry.ts';
+import { MAX_LATCHED_COPY_BYTES, NO_EXPIRY, TYPE_STRING } from '../../storage/keyspace/entry.ts';
 import { GENERIC_EVENT } from '../../storage/keyspace/key-events.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 
@@ -52,14 +52,14 @@ export function store(
   args: Args,
   keyArg: number,
   valueArg: number,
-  deadline: number,
+  expiry: number,
   old: number,
 ): void {
   const { buf, starts, ends } = args;
   const from = starts[valueArg];
   const to = ends[valueArg];
-  if (to - from > MAX_LATCHED_BYTES && storePrivate(ctx, args, keyArg, valueArg, deadline, old)) return;
-  ctx.ks.setString(ctx.db, ctx.hashOf(keyArg), buf, starts[keyArg], ends[keyArg], buf, from, to, deadline, old);
+  if (to - from > MAX_LATCHED_BYTES && storePrivate(ctx, args, keyArg, valueArg, expiry, old)) return;
+  ctx.ks.setString(ctx.db, ctx.hashOf(keyArg), buf, starts[keyArg], ends[keyArg], buf, from, to, expiry, old);
 }
 
 /** Stores a value that was copied to a private block before the latch was taken; false: there is no such block. */
@@ -68,7 +68,7 @@ function storePrivate(
   args: Args,
   keyArg: number,
   valueArg: number,
-  deadline: number,
+  expiry: number,
   old: number,
 ): boolean {
   const block = ctx.large.privateOf(valueArg);
@@ -76,7 +76,7 @@ function storePrivate(
   const { buf, starts, ends } = args;
   const hash = ctx.hashOf(keyArg);
   const bytes = args.length(valueArg);
-  ctx.ks.setPrivate(ctx.db, hash, buf, starts[keyArg], ends[keyArg], block, bytes, deadline, old);
+  ctx.ks.setPrivate(ctx.db, hash, buf, starts[keyArg], ends[keyArg], block, bytes, expiry, old);
   ctx.large.linked(valueArg);
   return true;
 }
@@ -94,13 +94,13 @@ export function storeBytes(
   keyArg: number,
   bytes: Buffer,
   length: number,
-  deadline: number,
+  expiry: number,
   old: number,
   raw: boolean,
 ): void {
   const { buf, starts, ends } = ctx.args;
   const hash = ctx.hashOf(keyArg);
-  ctx.ks.setString(ctx.db, hash, buf, starts[keyArg], ends[keyArg], bytes, 0, length, deadline, old, raw);
+  ctx.ks.setString(ctx.db, hash, buf, starts[keyArg], ends[keyArg], bytes, 0, length, expiry, old, raw);
 }
 
 /** May a string have this many bytes? False after an error reply. */
@@ -111,14 +111,14 @@ export function lengthAllowed(ctx: CommandContext, valueBytes: number, reply: Re
 }
 
 /** Reserves memory for a value that grows to `valueBytes`, in the keyspace of the last look-up; false after an OOM reply. */
-export function roomFor(ctx: CommandContext, valueBytes: number, reply: ReplyWriter): boolean {
+export function reserveFor(ctx: CommandContext, valueBytes: number, reply: ReplyWriter): boolean {
   if (valueBytes <= SMALL_GROWTH_BYTES || ctx.reserve(valueBytes + GROWTH_SLACK_BYTES)) return true;
   reply.error(ERR.OOM);
   return false;
 }
 
 /**
- * Resizes the string at key argument `keyArg`, whose entry is `h` (0: creates it); new bytes are zeros. Call `roomFor` first.
+ * Resizes the string at key argument `keyArg`, whose entry is `h` (0: creates it); new bytes are zeros. Call `reserveFor` first.
  * The keyspace's v registers then cover the value, and the caller may write through them.
  */
 export function resize(ctx: CommandContext, keyArg: number, h: number, valueBytes: number): void {
@@ -126,7 +126,7 @@ export function resize(ctx: CommandContext, keyArg: number, h: number, valueByte
   const hash = ctx.hashOf(keyArg);
   if (h === 0) {
     const { buf, starts, ends } = ctx.args;
-    h = ks.setString(db, hash, buf, starts[keyArg], ends[keyArg], buf, 0, 0, NO_DEADLINE, 0, true);
+    h = ks.setString(db, hash, buf, starts[keyArg], ends[keyArg], buf, 0, 0, NO_EXPIRY, 0, true);
   }
   ks.resizeString(db, hash, h, valueBytes);
 }

@@ -19,7 +19,7 @@ const HEAD_BYTES = 64;
 /** An entry keeps this much of a key or channel. */
 export const MAX_OBJECT_BYTES = 512;
 /** Sizes of object, user and client. */
-const ROOMS = [MAX_OBJECT_BYTES, 256, SLOT_BYTES - HEAD_BYTES - MAX_OBJECT_BYTES - 256] as const;
+const CAPACITIES = [MAX_OBJECT_BYTES, 256, SLOT_BYTES - HEAD_BYTES - MAX_OBJECT_BYTES - 256] as const;
 
 const LOCK = 0;
 const ENTRIES = 1;
@@ -91,7 +91,7 @@ export class AclLog {
 
   /** `maxEntries`: acllog-max-len. */
   add(refusal: Refusal, nowMs: number, maxEntries: number): void {
-    const texts = [refusal.object, refusal.user, refusal.client].map((text, i) => text.slice(0, ROOMS[i]));
+    const texts = [refusal.object, refusal.user, refusal.client].map((text, i) => text.slice(0, CAPACITIES[i]));
     underWordLock(this.words, LOCK, () => {
       const { words, f64 } = this;
       const known = this.findAlike(refusal, texts, nowMs);
@@ -187,6 +187,6 @@ export class AclLog {
 }
 
 function textPlace(slot: number, text: number): number {
-  const before = text === 0 ? 0 : text === 1 ? ROOMS[0] : ROOMS[0] + ROOMS[1];
+  const before = text === 0 ? 0 : text === 1 ? CAPACITIES[0] : CAPACITIES[0] + CAPACITIES[1];
   return slot * SLOT_BYTES + HEAD_BYTES + before;
 }

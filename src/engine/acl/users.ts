@@ -28,7 +28,7 @@ const DEFAULT_NUMBER = 0;
 const SERVER_NUMBER = -1;
 /** Everything is allowed without a password, until settings or commands say otherwise. */
 const OPEN_TO_ALL = ['on', 'nopass', '~*', '&*', '+@all'];
-const NO_ROOM: RuleError = { rule: null, message: 'There is no room for more users' };
+const NO_CAPACITY: RuleError = { rule: null, message: 'There is no room for more users' };
 /** Every thread keeps the patterns of removed history rules, too. */
 const MAX_HISTORY_PATTERNS = 4096;
 const TOO_MANY_PATTERNS: RuleError = {
@@ -144,7 +144,7 @@ export class Users {
   }
 
   /** A change that frees memory is always possible. */
-  private hasRoomFor(user: User): boolean {
+  private hasCapacityFor(user: User): boolean {
     const bytes = heapBytesOf(user.name, user.text.split(' '));
     const growth = bytes - (this.sizes.get(user.name) ?? 0);
     return growth <= 0 || this.heapBytes + growth <= HEAP_SHARE.users;
@@ -192,7 +192,7 @@ export class Users {
       const user = this.newUser(name, known?.number ?? this.newNumber());
       if (known !== undefined) user.replace(known.text);
       const error = nameError(name) ?? user.apply(rules, this.parts.opensChannels());
-      return error ?? (isSetting || this.hasRoomFor(user) ? [recordOf(user)] : NO_ROOM);
+      return error ?? (isSetting || this.hasCapacityFor(user) ? [recordOf(user)] : NO_CAPACITY);
     });
   }
 
@@ -233,14 +233,14 @@ export class Users {
 
   private change(decide: () => LogRecord[] | RuleError): RuleError | null {
     let errorText: RuleError | null = null;
-    const hasRoom = this.log.change(() => {
+    const hasCapacity = this.log.change(() => {
       const decided = decide();
       if (Array.isArray(decided)) return decided;
       errorText = decided;
       return [];
     });
     this.parts.announce();
-    return hasRoom ? errorText : NO_ROOM;
+    return hasCapacity ? errorText : NO_CAPACITY;
   }
 }
 

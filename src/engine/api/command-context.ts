@@ -312,7 +312,7 @@ export class CommandContext {
   }
 
   /** Makes room for `count` arguments in `hashes` and `shardOfArg`. Their contents stay, because the command may be routed already. */
-  roomForArgs(count: number): void {
+  reserveForArgs(count: number): void {
     if (this.hashes.length >= count) return;
     const size = 1 << (32 - Math.clz32(count - 1));
     const { hashes, shardOfArg } = this;
@@ -424,8 +424,8 @@ export class CommandContext {
   }
 
   isExpired(ks: Keyspace, h: number): boolean {
-    const deadline = ks.deadlineOf(h);
-    return deadline >= 0 && deadline <= this.nowMs && !this.obeysMaster;
+    const expiry = ks.expiryOf(h);
+    return expiry >= 0 && expiry <= this.nowMs && !this.obeysMaster;
   }
 
   /** See Placement.hides. */

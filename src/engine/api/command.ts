@@ -6,7 +6,7 @@
 import type { Args } from '../../resp/args.ts';
 import { GATE_BITS, READ_GATE_BITS } from '../../storage/shard/shared-memory.ts';
 import { KEY_USE } from '../acl/selector.ts';
-import { COMMAND_ROOM } from '../stats/command-stats.ts';
+import { COMMAND_CAPACITY } from '../stats/command-stats.ts';
 import { HTTP_WORDS } from './http-request.ts';
 import {
   type CommandSpec,
@@ -299,7 +299,8 @@ export class CommandTable {
       if (spec.subcommands !== undefined) command.subcommands = new NameTable(addSubcommands(command, commands));
       return command;
     });
-    if (commands.length > COMMAND_ROOM) throw new Error(`${commands.length} commands, room for ${COMMAND_ROOM}`);
+    if (commands.length > COMMAND_CAPACITY)
+      throw new Error(`${commands.length} commands, room for ${COMMAND_CAPACITY}`);
     this.byId = commands;
     this.names = this.ownNames = new NameTable(this.topLevel);
   }

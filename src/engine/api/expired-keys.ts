@@ -43,7 +43,7 @@ export function removeExpiredKey(ctx: CommandContext, ks: Keyspace, db: number, 
 export function removeExpiredFields(ctx: CommandContext, ks: Keyspace, db: number, max: number): number {
   if (!ctx.writes && ctx.records.isBehind(ks.shard, ctx.monotonicMs)) return 0;
   if (!ctx.leads(ks.shard)) return 0;
-  const h = ks.fieldDeadlines.firstEntry(db);
+  const h = ks.fieldExpiries.firstEntry(db);
   const { hashes } = ks.values;
   ks.charge(db, h);
   hashes.open(ks.structure(h), ks.encodingOf(h), ctx.nowMs);
@@ -57,7 +57,7 @@ export function removeExpiredFields(ctx: CommandContext, ks: Keyspace, db: numbe
     record.arg(hashes.fBuf, hashes.fStart, hashes.fEnd);
     hashes.remove(field);
   }
-  ks.fieldDeadlines.settle(db, h);
+  ks.fieldExpiries.settle(db, h);
   ks.setStructure(h, hashes.root, hashes.encoding);
   if (ctx.listening !== 0) {
     ks.key(h);

@@ -61,8 +61,8 @@ export class JournalSink extends RecordSink {
     writeCommand(journal, command, args);
   }
 
-  override hasRoomForSwap(ctx: CommandContext, ks: Keyspace, a: number, b: number): boolean {
-    return !ctx.rules?.separates(a, b) || this.hasRoom(ks.shard, this.filter.swapBytes(ctx, ks, a, b), true);
+  override hasCapacityForSwap(ctx: CommandContext, ks: Keyspace, a: number, b: number): boolean {
+    return !ctx.rules?.separates(a, b) || this.hasCapacity(ks.shard, this.filter.swapBytes(ctx, ks, a, b), true);
   }
 
   override swapped(ctx: CommandContext, ks: Keyspace, a: number, b: number): void {
@@ -107,7 +107,7 @@ export class JournalSink extends RecordSink {
     if (this.wants(shard)) this.journals[shard].touchPages(start, end);
   }
 
-  override hasRoom(shard: number, bytes: number, isEstimate: boolean): boolean {
+  override hasCapacity(shard: number, bytes: number, isEstimate: boolean): boolean {
     const journal = this.journals[shard];
     return !journal.enabled || journal.reserve(this.stagedBytes(journal) + bytes, isEstimate);
   }

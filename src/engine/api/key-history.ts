@@ -11,7 +11,7 @@
 import { LiveView } from '../../../native-free-shm/block-view.ts';
 import { Args } from '../../resp/args.ts';
 import { typeName } from '../../storage/keyspace/data-type-table.ts';
-import { MAX_KEY_BYTES, NO_DEADLINE, TYPE_STREAM, TYPE_STRING } from '../../storage/keyspace/entry.ts';
+import { MAX_KEY_BYTES, NO_EXPIRY, TYPE_STREAM, TYPE_STRING } from '../../storage/keyspace/entry.ts';
 import { STREAM_EVENT } from '../../storage/keyspace/key-events.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 import { historyKey } from '../../storage/keyspace/own-keys.ts';
@@ -39,7 +39,7 @@ export interface OldValue {
   readonly expires: number;
 }
 export const NO_KEY: OldValue = { type: 'none', value: '', expires: -2 };
-export const NOT_KEPT: OldValue = { type: 'unknown', value: '', expires: NO_DEADLINE };
+export const NOT_KEPT: OldValue = { type: 'unknown', value: '', expires: NO_EXPIRY };
 
 export interface HistoryEntry {
   readonly ks: Keyspace;
@@ -63,7 +63,7 @@ export function oldValueOf(ks: Keyspace, h: number): OldValue {
   writer.entry(h);
   const bytes = writer.type === TYPE_STRING ? writer.stringBytes() : payload(ks, writer);
   if (bytes === null || bytes.length > MAX_BYTES) return NOT_KEPT;
-  return { type: typeName(writer.type), value: bytes.toString('latin1'), expires: writer.deadline };
+  return { type: typeName(writer.type), value: bytes.toString('latin1'), expires: writer.expiry };
 }
 
 function payload(ks: Keyspace, writer: RdbValueWriter): Buffer | null {
@@ -83,7 +83,7 @@ function payload(ks: Keyspace, writer: RdbValueWriter): Buffer | null {
 function fieldsOf(ctx: CommandContext, { ks, name }: HistoryEntry, root: number, old: OldValue): Args | null {
   const fields = Args.of('type', old.type, 'value', old.value, 'expires', String(old.expires));
   const bytes = ks.values.streams.growthBytes(root, FIELDS, fields.buf.length) + 2 * name.length + SLACK_BYTES;
-  return ks.reserve(bytes) && ctx.records.hasRoom(ks.shard, bytes, true) ? fields : null;
+  return ks.reserve(bytes) && ctx.records.hasCapacity(ks.shard, bytes, true) ? fields : null;
 }
 
 /** Adds an entry, and removes those that are too old. The stream expires with its last entry. */
@@ -105,9 +105,9 @@ export function addToHistory(ctx: CommandContext, entry: HistoryEntry): void {
   streams.add(root, id, fields, 0, FIELDS, fields.buf.length);
   otherId.setMs(Math.max(ctx.nowMs - keepMs, 0));
   streams.trim(root, TRIM.minId, 0, otherId, false, 0);
-  const deadline = ctx.nowMs + keepMs;
-  if (h === 0) h = ks.createStructure(db, hash, name, 0, name.length, TYPE_STREAM, root, 0, deadline, 0);
-  else h = ks.setDeadline(db, h, deadline);
+  const expiry = ctx.nowMs + keepMs;
+  if (h === 0) h = ks.createStructure(db, hash, name, 0, name.length, TYPE_STREAM, root, 0, expiry, 0);
+  else h = ks.setExpiry(db, h, expiry);
   record(ctx, entry, h, fields);
   ctx.signalKeyEvent(ks, db, name, 0, name.length, STREAM_EVENT.xadd);
 }
@@ -147,7 +147,7 @@ function record(ctx: CommandContext, { ks, db, name }: HistoryEntry, h: number, 
   const expire = ctx.recordOnEntry(ks, db, h, 3);
   expire.argText('PEXPIREAT');
   expire.arg(name, 0, name.length);
-  expire.argNumber(ks.deadlineOf(h));
+  expire.argNumber(ks.expiryOf(h));
 }
 
 /** What a key was at the end of millisecond `atMs`. Null: it has not changed since. */

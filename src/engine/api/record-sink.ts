@@ -53,7 +53,7 @@ export abstract class RecordSink {
   }
 
   /** Before SWAPDB changes anything: does what `swapped` will record for this shard fit? */
-  hasRoomForSwap(_ctx: CommandContext, _ks: Keyspace, _a: number, _b: number): boolean {
+  hasCapacityForSwap(_ctx: CommandContext, _ks: Keyspace, _a: number, _b: number): boolean {
     return true;
   }
 
@@ -75,7 +75,7 @@ export abstract class RecordSink {
   prepare(_shard: number, _start: number, _end: number): void {}
 
   /** Before the first change of a command: do records of `bytes` bytes fit? `isEstimate`: the records may become longer. */
-  hasRoom(_shard: number, _bytes: number, _isEstimate: boolean): boolean {
+  hasCapacity(_shard: number, _bytes: number, _isEstimate: boolean): boolean {
     return true;
   }
 }

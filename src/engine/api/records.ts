@@ -95,8 +95,8 @@ export class Records {
     }
   }
 
-  hasRoomForSwap(ctx: CommandContext, ks: Keyspace, a: number, b: number): boolean {
-    return this.sinks.every((sink) => !sink.wants(ks.shard) || sink.hasRoomForSwap(ctx, ks, a, b));
+  hasCapacityForSwap(ctx: CommandContext, ks: Keyspace, a: number, b: number): boolean {
+    return this.sinks.every((sink) => !sink.wants(ks.shard) || sink.hasCapacityForSwap(ctx, ks, a, b));
   }
 
   swapped(ctx: CommandContext, ks: Keyspace, a: number, b: number): void {
@@ -131,8 +131,8 @@ export class Records {
     for (const sink of this.withStream) sink.prepare(shard, start, end);
   }
 
-  hasRoom(shard: number, bytes: number, isEstimate: boolean): boolean {
-    for (const sink of this.sinks) if (!sink.hasRoom(shard, bytes, isEstimate)) return false;
+  hasCapacity(shard: number, bytes: number, isEstimate: boolean): boolean {
+    for (const sink of this.sinks) if (!sink.hasCapacity(shard, bytes, isEstimate)) return false;
     return true;
   }
 }

@@ -72,9 +72,9 @@ export interface ServerContext extends InfoSource {
   /** Number of this thread. */
   readonly thread: number;
   /** Monotonic clock, ms. */
-  steadyMs(): number;
+  uptimeMs(): number;
   /** Wakes a worker, so that it closes the clients that CLIENT KILL has marked. */
-  ringWorker(worker: number): void;
+  wakeWorker(worker: number): void;
 }
 
 /** What a session can do with its connection. */
@@ -95,8 +95,8 @@ export interface Peer extends PushPeer {
   /** Output that the system has not taken yet. */
   readonly unsentBytes: number;
   /** The bytes of output that may still be added before the connection is closed. */
-  readonly outputRoom: number;
-  /** Closes the connection because a reply does not fit into `outputRoom`. */
+  readonly outputCapacity: number;
+  /** Closes the connection because a reply does not fit into `outputCapacity`. */
   closeOverOutput(): void;
 }
 

@@ -90,11 +90,11 @@ function splitHsetex(staged: StagedRecords, db: number, ks: Keyspace): void {
   out.bulkText('HSET');
   putArgument(out, 1);
   for (let i = first; i < args.count; i++) putArgument(out, i);
-  for (const [deadline, fields] of fieldsByDeadline(ks, db, first)) {
+  for (const [expiry, fields] of fieldsByExpiry(ks, db, first)) {
     inner.array(5 + fields.length);
     inner.bulkText('HPEXPIREAT');
     putArgument(inner, 1);
-    inner.bulkNumber(deadline);
+    inner.bulkNumber(expiry);
     inner.bulkText('FIELDS');
     inner.bulkNumber(fields.length);
     for (const field of fields) putArgument(inner, field);
@@ -104,16 +104,16 @@ function splitHsetex(staged: StagedRecords, db: number, ks: Keyspace): void {
 }
 
 /** The arguments of HSETEX that name fields with a deadline. */
-function fieldsByDeadline(ks: Keyspace, db: number, first: number): Map<number, number[]> {
+function fieldsByExpiry(ks: Keyspace, db: number, first: number): Map<number, number[]> {
   const h = findKey(ks, db);
   const { hashes } = ks.values;
   hashes.open(ks.structure(h), ks.encodingOf(h), 0);
   const found = new Map<number, number[]>();
   for (let i = first; i < args.count; i += 2) {
-    const deadline = hashes.deadlineAt(hashes.locate(args.buf, args.starts[i], args.ends[i]));
-    if (deadline < 0) continue;
-    if (!found.has(deadline)) found.set(deadline, []);
-    found.get(deadline)!.push(i);
+    const expiry = hashes.expiryAt(hashes.locate(args.buf, args.starts[i], args.ends[i]));
+    if (expiry < 0) continue;
+    if (!found.has(expiry)) found.set(expiry, []);
+    found.get(expiry)!.push(i);
   }
   return found;
 }

@@ -2,7 +2,7 @@
  * Records the current value of a key, or that it does not exist. Used when the command itself cannot be a record, because it reads keys of
  * other shards (rule "closed records") or keys that are not journalled.
  */
-import { NO_DEADLINE, TYPE_STRING } from '../../storage/keyspace/entry.ts';
+import { NO_EXPIRY, TYPE_STRING } from '../../storage/keyspace/entry.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 import { payloadOf } from '../../storage/keyspace/rdb-payload.ts';
 import type { CommandContext } from './command-context.ts';
@@ -32,33 +32,28 @@ export function recordValue(
     record.arg(buf, start, end);
     return;
   }
-  const deadline = ks.deadlineOf(h);
+  const expiry = ks.expiryOf(h);
   const isString = ks.typeOf(h) === TYPE_STRING;
-  const record = to.start(
-    ctx,
-    ks,
-    db,
-    isString ? (deadline === NO_DEADLINE ? 3 : 5) : deadline === NO_DEADLINE ? 5 : 6,
-  );
+  const record = to.start(ctx, ks, db, isString ? (expiry === NO_EXPIRY ? 3 : 5) : expiry === NO_EXPIRY ? 5 : 6);
   if (record === NO_WRITER) return;
   record.argText(isString ? 'SET' : 'RESTORE');
   record.arg(buf, start, end);
-  if (isString) recordString(record, ks, h, deadline);
-  else recordStructure(record, ks, h, deadline);
+  if (isString) recordString(record, ks, h, expiry);
+  else recordStructure(record, ks, h, expiry);
 }
 
-function recordString(record: RecordWriter, ks: Keyspace, h: number, deadline: number): void {
+function recordString(record: RecordWriter, ks: Keyspace, h: number, expiry: number): void {
   ks.value(h);
   record.arg(ks.vBuf, ks.vStart, ks.vEnd);
-  if (deadline === NO_DEADLINE) return;
+  if (expiry === NO_EXPIRY) return;
   record.argText('PXAT');
-  record.argNumber(deadline);
+  record.argNumber(expiry);
 }
 
-function recordStructure(record: RecordWriter, ks: Keyspace, h: number, deadline: number): void {
-  record.argNumber(Math.max(deadline, 0));
+function recordStructure(record: RecordWriter, ks: Keyspace, h: number, expiry: number): void {
+  record.argNumber(Math.max(expiry, 0));
   const payload = payloadOf(ks, h, false);
   record.arg(payload.buf, 0, payload.pos);
   record.argText('REPLACE');
-  if (deadline !== NO_DEADLINE) record.argText('ABSTTL');
+  if (expiry !== NO_EXPIRY) record.argText('ABSTTL');
 }

@@ -12,7 +12,7 @@ import type { Session } from './session.ts';
 /** Journal positions that WAITAOF waits for. */
 export interface AwaitedJournals {
   /** Pairs of shard and position. These shards are synced soon, even with the policy `everysec` or `no`. */
-  readonly stamps: readonly number[];
+  readonly positions: readonly number[];
   areDurable(): boolean;
 }
 

@@ -187,7 +187,7 @@ export class BlockedClients implements WaitingClients {
   ): void {
     if (awaited !== null) {
       // rule "register, then check again"
-      this.awaitSync(session, awaited.stamps);
+      this.awaitSync(session, awaited.positions);
       if (awaited.areDurable()) return answer(reply);
     }
     const ticket = this.clients.newClaimTicket(session.record);
@@ -256,13 +256,13 @@ export class BlockedClients implements WaitingClients {
     this.endDurable();
     if (this.asking.size === 0) return;
     // rule "register, then check again"
-    for (const { session, awaited } of this.asking) this.awaitSync(session, awaited!.stamps);
+    for (const { session, awaited } of this.asking) this.awaitSync(session, awaited!.positions);
     this.endDurable();
   }
 
   /** A client that waits only for replicas requests no sync: each sync would ring this thread, which would request the next. */
-  private awaitSync({ server }: Session, stamps: readonly number[]): void {
-    if (!areSynced(server.journals, stamps)) this.answers!.executor.awaitJournal(stamps);
+  private awaitSync({ server }: Session, positions: readonly number[]): void {
+    if (!areSynced(server.journals, positions)) this.answers!.executor.awaitJournal(positions);
   }
 
   private endDurable(): void {

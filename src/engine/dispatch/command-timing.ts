@@ -64,7 +64,7 @@ export class CommandTiming {
   private readonly quick: Uint8Array;
   private readonly commands: readonly Command[];
   private readonly parts: TimingParts;
-  private readonly steadyMs: () => number;
+  private readonly uptimeMs: () => number;
   /** Its shards are those of the last command. */
   private readonly ctx: Pick<CommandContext, 'held' | 'heldCount'>;
   /** One word: the id of the timed command that runs, plus one; or 0. */
@@ -91,7 +91,7 @@ export class CommandTiming {
   constructor(
     commands: readonly Command[],
     parts: TimingParts,
-    steadyMs: () => number,
+    uptimeMs: () => number,
     ctx: Pick<CommandContext, 'held' | 'heldCount'>,
     reply: ReplyWriter,
     running: Int32Array = new Int32Array(1),
@@ -103,7 +103,7 @@ export class CommandTiming {
     this.running = running;
     this.commands = commands;
     this.parts = parts;
-    this.steadyMs = steadyMs;
+    this.uptimeMs = uptimeMs;
     this.countdown = new Int32Array(commands.length);
     this.isSampled = new Uint8Array(commands.length);
     this.warm = new Uint8Array(commands.length).fill(WARM_CALLS);
@@ -147,7 +147,7 @@ export class CommandTiming {
   begin(id: number): number {
     this.recount(id);
     this.replyAt[id] = this.reply.pos;
-    return this.steadyMs();
+    return this.uptimeMs();
   }
 
   /** As `begin`, for callers that use `now` and `ended`. */
@@ -163,7 +163,7 @@ export class CommandTiming {
 
   /** Ends a timed call. `began`: what `begin` returned. */
   end(command: Command, args: Args, began: number, client: SlowLogClient): void {
-    this.ended(command, args, this.steadyMs() - began, this.isExact(command.id), client, this.replyBytes(command));
+    this.ended(command, args, this.uptimeMs() - began, this.isExact(command.id), client, this.replyBytes(command));
   }
 
   private replyBytes({ id }: Command): number {
@@ -184,7 +184,7 @@ export class CommandTiming {
 
   /** As `end`, for a call of a script. SLOWLOG shows only the script. */
   endNested(command: Command, began: number): void {
-    const micros = (this.steadyMs() - began) * 1000;
+    const micros = (this.uptimeMs() - began) * 1000;
     const exact = this.countdown[command.id] === 0;
     this.parts.commandStats.timed(command.id, micros, exact);
     if (this.isTracking) this.parts.latencyHistograms.add(command.id, micros, exact ? 1 : SAMPLE_EVERY);
@@ -194,18 +194,18 @@ export class CommandTiming {
   beginWaited(command: Command): number {
     this.running[0] = command.id + 1;
     this.replyAt[command.id] = this.reply.pos;
-    return this.steadyMs();
+    return this.uptimeMs();
   }
 
   /** The time, after `recount`. */
   now(): number {
-    return this.steadyMs();
+    return this.uptimeMs();
   }
 
   /** As `end`, for a command that waited or that another worker forwarded. All of these are timed. */
   endWaited(command: Command, args: Args, began: number, client: SlowLogClient): void {
     this.running[0] = 0;
-    this.note(command, args, this.steadyMs() - began, true, client, this.replyBytes(command));
+    this.note(command, args, this.uptimeMs() - began, true, client, this.replyBytes(command));
   }
 
   /** As `end`, for a blocking command; serving it took `ms`. */
@@ -254,12 +254,12 @@ export class CommandTiming {
     this.checkForReset();
     this.segmentCalls = calls;
     this.segmentTimedMs = 0;
-    return (this.segmentBeganMs = this.steadyMs());
+    return (this.segmentBeganMs = this.uptimeMs());
   }
 
   /** Ends the segment, and returns the time, steady ms. `id`: of its last command if `args` still has that one, else -1. */
   closeSegment(calls: number, id: number, args: Args, client: SlowLogClient): number {
-    const now = this.steadyMs();
+    const now = this.uptimeMs();
     if (this.alertUntilMs > 0 && now >= this.alertUntilMs) {
       this.alertUntilMs = 0;
       this.choosePeriods();

@@ -27,7 +27,7 @@ import { Dispatcher } from './dispatcher.ts';
 import { Evictor } from './evictor.ts';
 import { Executor, type ExecutorParts } from './executor.ts';
 import type { ThreadFacts } from './gate.ts';
-import { LocalDeadlines } from './local-deadlines.ts';
+import { LocalExpiries } from './local-expiries.ts';
 import { MemoryBudget } from './memory-budget.ts';
 import { ClientPasts } from './modes/client-pasts.ts';
 import { ModificationNotifier } from './modification-notifier.ts';
@@ -63,7 +63,7 @@ export interface WorkerParts {
   monotonicMs: () => number;
   /** See ExecutorParts. */
   awaitShardTime?: () => void;
-  steadyMs: () => number;
+  uptimeMs: () => number;
   /** Schedules a call of `blocked.expire` at this monotonic ms or somewhat later; replaces the previous schedule. */
   scheduleBlocked: (atMs: number) => void;
   awaitJournal: ExecutorParts['awaitJournal'];
@@ -93,7 +93,7 @@ export interface Engine {
   readonly timing: CommandTiming;
   readonly dispatcher: Dispatcher;
   readonly evictor: Evictor;
-  readonly localDeadlines: LocalDeadlines;
+  readonly localExpiries: LocalExpiries;
   /** Lets `placement` decide about all commands. A feature calls it before the first one runs. */
   usePlacement(placement: Placement): void;
   /** Notes all replies in `ledger`, and holds what a transaction publishes until its commit. A feature calls it before the first command. */
@@ -172,19 +172,19 @@ export function createWorker(parts: WorkerParts): Engine {
       clients,
       users: parts.users,
       outgoing: blocked.outgoing,
-      steadyMs: parts.steadyMs,
+      uptimeMs: parts.uptimeMs,
       nowMs: parts.nowMs,
     },
     executor: new Executor({ ...shared, ctx: serving, batch: executor.batch, memory: executor.memory }),
   });
-  const localDeadlines = new LocalDeadlines(executor, parts.steadyMs);
-  const listeners = new ModificationNotifier(interests, pushes, readyKeys, localDeadlines);
+  const localExpiries = new LocalExpiries(executor, parts.uptimeMs);
+  const listeners = new ModificationNotifier(interests, pushes, readyKeys, localExpiries);
   for (const one of [ctx, serving]) {
     one.listeners = listeners;
     one.reads = pushes.reads;
     one.scripting = parts.scripting;
   }
-  const pasts = new ClientPasts(access, executor, cleanup, () => rings.ringSelf());
+  const pasts = new ClientPasts(access, executor, cleanup, () => rings.wakeSelf());
   const server = parts.makeContext({
     pasts,
     watches,
@@ -193,8 +193,8 @@ export function createWorker(parts: WorkerParts): Engine {
     propagate: propagator(ctx),
     usedBytes: () => executor.memory.usedBytes(),
   });
-  const timing = new CommandTiming(parts.commands.byId, server, parts.steadyMs, ctx, parts.reply, parts.running);
-  const evictor = new Evictor(executor, parts.steadyMs, parts.noteEviction ?? (() => {}));
+  const timing = new CommandTiming(parts.commands.byId, server, parts.uptimeMs, ctx, parts.reply, parts.running);
+  const evictor = new Evictor(executor, parts.uptimeMs, parts.noteEviction ?? (() => {}));
   // A node that leads no shard cannot evict, and must still queue the commands of MULTI, because their leader decides.
   const facts = { ...parts.facts, overMemory: () => executor.memory.isRefusing() && ctx.placement?.leadsAny !== false };
   const dispatcher = new Dispatcher({
@@ -212,7 +212,7 @@ export function createWorker(parts: WorkerParts): Engine {
     timing,
     dispatcher,
     evictor,
-    localDeadlines,
+    localExpiries,
     usePlacement(placement) {
       ctx.placement = serving.placement = server.placement = dispatcher.placement = placement;
       ctx.isAdmitted = true;

@@ -220,7 +220,7 @@ export class Dispatcher {
     } else if ((bits & GATE_BITS) !== 0 || this.memory.isLimited) {
       const verdict = this.placement?.admit(session, command, args, bits) ?? RUN;
       if (verdict !== RUN) return verdict;
-      this.evictor.makeRoomFor(command, args, session.db);
+      this.evictor.ensureCapacityFor(command, args, session.db);
       const refusal = refuseByState(command, this.facts, isHeld ? whileSlotWaits(bits) : bits);
       if (refusal !== null) return this.replies.refuse(session, command, refusal, start);
       if (isPaused(command.flagBits, bits) && isPaused(this.flagsOf(command, args), bits)) {
@@ -300,7 +300,7 @@ export class Dispatcher {
 
   /** PipelineHost. */
   admitsBatch(shard: number): boolean {
-    return !this.isForwarded(shard) && !this.pushes.log.anyMonitor && this.evictor.hasRoom(BATCH_BYTES);
+    return !this.isForwarded(shard) && !this.pushes.log.anyMonitor && this.evictor.hasCapacity(BATCH_BYTES);
   }
 
   /** Counts commands of one shard, for INFO and for the routing of connections. */
@@ -379,7 +379,7 @@ export class Dispatcher {
     }
     const verdict = command.runsTransaction ? (this.placement?.admit(session, command, args, bits) ?? RUN) : RUN;
     if (verdict !== RUN) return verdict;
-    this.evictor.makeRoomFor(command, args, session.db);
+    this.evictor.ensureCapacityFor(command, args, session.db);
     const { duringMulti } = command.spec;
     const flags = command.runsTransaction ? transaction.gateFlags(command) : this.flagsOf(command, args);
     // a shutdown refuses only EXEC: another node may still run the transaction
@@ -464,9 +464,9 @@ export class Dispatcher {
   publish(): void {
     this.notifyServed();
     if (this.readyKeys.isUnsettled) this.transport.pollAgain();
-    this.pushes.log.ringListeners();
-    this.pushes.remoteLog?.ringListeners();
-    this.server.replication.ringFeeders();
+    this.pushes.log.wakeListeners();
+    this.pushes.remoteLog?.wakeListeners();
+    this.server.replication.wakeFeeders();
     this.transport.publish();
   }
 
@@ -510,7 +510,7 @@ export class Dispatcher {
     const start = reply.mark();
     const { resp, max } = reply;
     reply.resp = session.resp;
-    reply.max = start + (session.peer?.outputRoom ?? 0);
+    reply.max = start + (session.peer?.outputCapacity ?? 0);
     this.placement?.repeat(session);
     const outcome = this.dispatch(session, args);
     reply.resp = resp;

@@ -53,12 +53,12 @@ export class Evictor {
   samples = 5;
   /** Milliseconds for which a command can be delayed. */
   timeoutMs = 0.5;
-  /** Memory is still to be freed: call `makeRoom` again in about a millisecond. */
+  /** Memory is still to be freed: call `ensureCapacity` again in about a millisecond. */
   isBehind = false;
   private readonly executor: Executor;
   private readonly ctx: CommandContext;
   private readonly budget: MemoryBudget;
-  private readonly steadyMs: () => number;
+  private readonly uptimeMs: () => number;
   private readonly noteMs: (ms: number) => void;
   /** For maxmemory. */
   private readonly general: Eviction;
@@ -70,12 +70,12 @@ export class Evictor {
   private latched = -1;
 
   /** `noteMs`: gets the duration of each eviction cycle. */
-  constructor(executor: Executor, steadyMs: () => number, noteMs: (ms: number) => void) {
+  constructor(executor: Executor, uptimeMs: () => number, noteMs: (ms: number) => void) {
     this.executor = executor;
     this.ctx = executor.ctx;
     this.budget = executor.memory;
     this.general = { limit: executor.memory, keys: new KeySampler(this.ctx, null) };
-    this.steadyMs = steadyMs;
+    this.uptimeMs = uptimeMs;
     this.noteMs = noteMs;
   }
 
@@ -101,10 +101,10 @@ export class Evictor {
     }
   }
 
-  /** As makeRoom, before a command of a client in database `db`. Commands that only read keys are not delayed. */
-  makeRoomFor(command: Command, args: Args, db: number): void {
+  /** As ensureCapacity, before a command of a client in database `db`. Commands that only read keys are not delayed. */
+  ensureCapacityFor(command: Command, args: Args, db: number): void {
     if ((command.flagBits & FLAG.readonly) !== 0) return;
-    this.makeRoom();
+    this.ensureCapacity();
     if (!this.isBehind) return;
     // The commands of a script or a transaction are checked under its latches, where it is too late to free memory.
     const isBatch = command.isScript || command.runsTransaction;
@@ -118,7 +118,7 @@ export class Evictor {
   }
 
   /** Evicts keys, if needed, until `bytes` more would fit. The caller holds no latch. */
-  makeRoom(bytes = 0): void {
+  ensureCapacity(bytes = 0): void {
     this.isBehind = false;
     const { budget, ctx } = this;
     if (!budget.isLimited) return;
@@ -134,17 +134,17 @@ export class Evictor {
     const { limit, keys } = eviction;
     limit.canEvict = keys.choice !== CHOICE.none;
     if (!limit.canEvict && !this.ctx.spaces.some((ks) => ks.hasDropped)) return;
-    const began = this.steadyMs();
+    const began = this.uptimeMs();
     const spare = Math.min(MAX_SPARE_BYTES, limit.maxBytes / SPARE_SHARE);
     this.evictUntil(eviction, bytes + spare, began + this.timeoutMs);
     this.leave();
-    this.noteMs(this.steadyMs() - began);
+    this.noteMs(this.uptimeMs() - began);
   }
 
   /** Is there room for `bytes` more, for any key? If needed after an eviction for maxmemory. */
-  hasRoom(bytes: number): boolean {
+  hasCapacity(bytes: number): boolean {
     if (!this.budget.isLimited) return true;
-    if (!this.isBehind) this.makeRoom(bytes);
+    if (!this.isBehind) this.ensureCapacity(bytes);
     return !this.budget.isExceeded(bytes) && !this.budget.rules.isExceeded(bytes);
   }
 
@@ -157,7 +157,7 @@ export class Evictor {
       if (outcome === NOTHING) return;
       const isPause = hasFreed || evictions % EVICTIONS_PER_HOLD === 0;
       if (isPause) this.leave();
-      if (outcome === BUSY || (isPause && this.steadyMs() > endMs)) {
+      if (outcome === BUSY || (isPause && this.uptimeMs() > endMs)) {
         this.isBehind = true;
         return;
       }
@@ -218,12 +218,12 @@ export class Evictor {
 
   /** Frees deleted values until `isFull` returns false or none is left. Other threads get the latches in between. */
   private freeWhile(isFull: () => boolean): void {
-    let progressMs = this.steadyMs();
+    let progressMs = this.uptimeMs();
     while (isFull()) {
       const outcome = this.freeDropped();
       this.leave();
-      if (outcome === EVICTED) progressMs = this.steadyMs();
-      else if (outcome === NOTHING || this.steadyMs() - progressMs > BUSY_TIMEOUT_MS) return;
+      if (outcome === EVICTED) progressMs = this.uptimeMs();
+      else if (outcome === NOTHING || this.uptimeMs() - progressMs > BUSY_TIMEOUT_MS) return;
     }
   }
 

@@ -70,11 +70,11 @@ export interface ExecutorParts extends CommandLatchParts {
   batch?: BatchEffects;
   /** Shared with another executor. */
   memory: MemoryBudget;
-  /** Rings this thread's doorbell when the journal has caught up. `stamps`: pairs of shard and position that must be synced soon. */
-  awaitJournal: (stamps?: readonly number[]) => void;
+  /** Rings this thread's doorbell when the journal has caught up. `positions`: pairs of shard and position that must be synced soon. */
+  awaitJournal: (positions?: readonly number[]) => void;
   /** Reads the system clock, in unix ms. */
   nowMs: () => number;
-  steadyMs: () => number;
+  uptimeMs: () => number;
   /** Has this thread maintain the shards that are ahead of the clock, and then rings its doorbell. */
   awaitShardTime?: () => void;
   /** Ends the process; never returns. */
@@ -90,7 +90,7 @@ export class Executor {
   readonly batch: BatchEffects;
   readonly large: LargeValues;
   readonly versioned: VersionedCommands;
-  readonly awaitJournal: (stamps?: readonly number[]) => void;
+  readonly awaitJournal: (positions?: readonly number[]) => void;
   readonly f64s: readonly Float64Array[];
   /** The state word when the command passed the gate. */
   gateBits = 0;
@@ -109,7 +109,7 @@ export class Executor {
   private readonly stateWords: Int32Array;
   private readonly fail: (error: unknown) => never;
   /** The error if `reserve` returned false. */
-  private roomError: string = ERR.OOM;
+  private capacityError: string = ERR.OOM;
   private readonly usage: KeyUsage;
 
   constructor(parts: ExecutorParts) {
@@ -228,7 +228,7 @@ export class Executor {
     const additions = changes === null ? 0 : changes.additions;
     if (this.isAhead && command.isWrite && this.time.appliesRecords) this.time.noteRecord(command, args);
     try {
-      if ((ctx.writes = command.isWrite) && !this.reserve(command, args)) reply.error(this.roomError);
+      if ((ctx.writes = command.isWrite) && !this.reserve(command, args)) reply.error(this.capacityError);
       else if (this.stateWords[VERSIONING] !== 0) this.versioned.run(command, args, reply);
       else command.run!(ctx, args, reply);
       if (ctx.listening !== 0) this.signalUnsignalled(command, args, signalled);
@@ -261,7 +261,7 @@ export class Executor {
 
   /**
    * Reserves memory for all arguments in each held shard, and room in the journal. Commands with the flag `denyoom` leave EMERGENCY_BYTES
-   * to the others; a command that only frees memory runs without a reservation. False: `roomError` has the error.
+   * to the others; a command that only frees memory runs without a reservation. False: `capacityError` has the error.
    */
   private reserve(command: Command, args: Args): boolean {
     const ctx = this.ctx;
@@ -288,13 +288,13 @@ export class Executor {
     for (let i = 0; i < ctx.heldCount; i++) {
       const shard = ctx.held[i];
       if (!ctx.spaces[shard].reserve(bytes, largest) && command.spec.freesOnly !== true) return this.refuse(ERR.OOM);
-      if (!ctx.records.hasRoom(shard, frame + SLACK_BYTES, ctx.isBatch)) return this.refuse(ERR.JOURNAL_FULL);
+      if (!ctx.records.hasCapacity(shard, frame + SLACK_BYTES, ctx.isBatch)) return this.refuse(ERR.JOURNAL_FULL);
     }
     return true;
   }
 
   private refuse(why: string): false {
-    this.roomError = why;
+    this.capacityError = why;
     return false;
   }
 

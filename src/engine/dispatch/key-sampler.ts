@@ -70,7 +70,7 @@ export class KeySampler {
     let found = false;
     for (let db = 0; db < ks.databases; db++) {
       if (this.own !== null && this.own.db >= 0 && this.own.db !== db) continue;
-      const keys = this.policy.onlyVolatile ? ks.deadlines.count(db) : ks.count(db);
+      const keys = this.policy.onlyVolatile ? ks.expiries.count(db) : ks.count(db);
       if (keys === 0) continue;
       const max = this.choice === CHOICE.random ? 1 : Math.min(samples * evictions, MAX_SAMPLES);
       const count = hasRules || this.hasMetKept ? this.search(ks, db, keys, max, rules) : this.fill(ks, db, keys, max);
@@ -101,11 +101,11 @@ export class KeySampler {
   private fill(ks: Keyspace, db: number, keys: number, max: number): number {
     const { sampled, ctx } = this;
     if (!this.policy.onlyVolatile) return ks.sampleEntries(db, ctx.random32(), sampled, max);
-    if (this.choice === CHOICE.deadline && max < MAX_SAMPLES) {
-      sampled[0] = ks.deadlines.firstEntry(db);
+    if (this.choice === CHOICE.expiry && max < MAX_SAMPLES) {
+      sampled[0] = ks.expiries.firstEntry(db);
       return 1;
     }
-    for (let i = 0; i < max; i++) sampled[i] = ks.deadlines.entryAt(db, ctx.random32() % keys);
+    for (let i = 0; i < max; i++) sampled[i] = ks.expiries.entryAt(db, ctx.random32() % keys);
     return max;
   }
 
@@ -124,14 +124,14 @@ export class KeySampler {
 
   /** May the policies evict this key? Ask again before it is evicted: PERSIST, or new rules, may protect it now. */
   isAllowed(ks: Keyspace, db: number, h: number, rules: RuleLimits): boolean {
-    if (this.policy.onlyVolatile && ks.deadlineOf(h) < 0) return false;
+    if (this.policy.onlyVolatile && ks.expiryOf(h) < 0) return false;
     ks.key(h);
     if (this.isKept(ks, db, h)) return false;
     if (rules.limits.length === 0) return true;
     const limit = rules.limitOf(db, ks.kBuf, ks.kStart, ks.kEnd);
     if (this.own !== null) return limit === this.own;
     const policy = limit?.policy ?? this.policy;
-    return policy.choice !== CHOICE.none && (!policy.onlyVolatile || ks.deadlineOf(h) >= 0);
+    return policy.choice !== CHOICE.none && (!policy.onlyVolatile || ks.expiryOf(h) >= 0);
   }
 
   /** For the key in the registers. Without its session a request could run twice; without its history a key would show wrong values. */
@@ -162,7 +162,7 @@ export class KeySampler {
 
   private scoreOf(ks: Keyspace, h: number): number {
     if (this.choice === CHOICE.random) return this.ctx.random32();
-    if (this.choice === CHOICE.deadline) return -ks.deadlineOf(h);
+    if (this.choice === CHOICE.expiry) return -ks.expiryOf(h);
     return ks.usage.mode === USAGE.frequency ? -ks.frequency(h) : ks.idleSeconds(h);
   }
 }

@@ -11,7 +11,7 @@ import type { CommandContext } from '../api/command-context.ts';
 import type { ChangeListeners } from '../api/modified-keys.ts';
 import { changesValue } from '../pubsub/change-pushes.ts';
 import type { PushHub } from '../pubsub/push-hub.ts';
-import type { LocalDeadlines } from './local-deadlines.ts';
+import type { LocalExpiries } from './local-expiries.ts';
 import type { ReadyKeys } from './ready-keys.ts';
 
 const NO_KEY = Buffer.alloc(0);
@@ -22,13 +22,13 @@ export class ModificationNotifier implements ChangeListeners {
   private readonly tables: readonly InterestTable[];
   private readonly pushes: PushHub;
   private readonly readyKeys: ReadyKeys;
-  private readonly localDeadlines: LocalDeadlines;
+  private readonly localExpiries: LocalExpiries;
   /** The operation has emptied databases. */
   private flushed = false;
 
   /** `tables`: by shard. */
-  constructor(tables: readonly InterestTable[], pushes: PushHub, readyKeys: ReadyKeys, localDeadlines: LocalDeadlines) {
-    this.localDeadlines = localDeadlines;
+  constructor(tables: readonly InterestTable[], pushes: PushHub, readyKeys: ReadyKeys, localExpiries: LocalExpiries) {
+    this.localExpiries = localExpiries;
     this.tables = tables;
     this.pushes = pushes;
     this.readyKeys = readyKeys;
@@ -71,7 +71,7 @@ export class ModificationNotifier implements ChangeListeners {
         this.tables[ks.shard].touched(modified.dbs[i], hash, modified.bytes, start, end);
       if (waitersIn(ctx, ks.shard)) this.readyKeys.changed(ks.shard, modified.dbs[i], hash, modified.bytes, start, end);
       if ((ctx.listening & NOTIFY.localWrites) !== 0 && !ctx.obeysMaster)
-        this.localDeadlines.note(ks, modified.dbs[i], hash, modified.bytes, start, end);
+        this.localExpiries.note(ks, modified.dbs[i], hash, modified.bytes, start, end);
       const by = event === LIFE_EVENT.expired || event === LIFE_EVENT.evicted ? -1 : this.pushes.reads.client;
       this.pushes.changes.changed(
         ks.shard,

@@ -60,7 +60,7 @@ export class ReadyKeys {
   private readonly clients: ClientRecords;
   private readonly users: Users;
   private readonly outgoing: Served[];
-  private readonly steadyMs: () => number;
+  private readonly uptimeMs: () => number;
   private readonly nowMs: () => number;
   private readonly shards: number;
   /** Ready keys (entries of the interest table) and their shards. Those before `head` are done. */
@@ -93,7 +93,7 @@ export class ReadyKeys {
     users: Users;
     /** Gets the messages to the clients. */
     outgoing: Served[];
-    steadyMs: () => number;
+    uptimeMs: () => number;
     /** Unix ms. */
     nowMs: () => number;
   }) {
@@ -105,7 +105,7 @@ export class ReadyKeys {
     this.clients = parts.clients;
     this.users = parts.users;
     this.outgoing = parts.outgoing;
-    this.steadyMs = parts.steadyMs;
+    this.uptimeMs = parts.uptimeMs;
     this.nowMs = parts.nowMs;
     this.shards = parts.queues.length;
     this.latched = new Uint8Array(this.shards);
@@ -249,13 +249,13 @@ export class ReadyKeys {
       queues.unlink(waiter);
       return SKIPPED;
     }
-    const began = this.steadyMs();
+    const began = this.uptimeMs();
     const mustWait =
       waitsForTime || ((ctx.listening & INTEREST.locks) !== 0 && executor.locks.stopCommand(command, args));
     if (refusal !== null) reply.error(refusal);
     else if (mustWait) this.publishExpired();
     else this.run(command);
-    const ranMs = this.steadyMs() - began;
+    const ranMs = this.uptimeMs() - began;
     const own = Array.from(ctx.held.subarray(0, ctx.heldCount));
     const isGone = queues.drop(request, WAITERS_PER_PIECE);
     this.outgoing.push({

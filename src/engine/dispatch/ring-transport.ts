@@ -14,7 +14,7 @@ export interface WorkerRings {
   readonly to: readonly (RingWriter | null)[];
   readonly from: readonly (RingReader | null)[];
   /** Rings this worker's own doorbell. */
-  ringSelf(): void;
+  wakeSelf(): void;
 }
 
 type MessageHandler = (kind: number, buf: Buffer, start: number, end: number) => void;
@@ -97,7 +97,7 @@ export class RingTransport {
   publish(): void {
     if (this.mustPollAgain) {
       this.mustPollAgain = false;
-      this.rings.ringSelf();
+      this.rings.wakeSelf();
     }
     for (let worker = 0; worker < this.rings.to.length; worker++) {
       if (this.unpublished[worker] === 0) continue;

@@ -19,7 +19,7 @@ export class ScriptLog {
   write(level: number, text: string): void {
     const { settings, control } = this.server;
     if (level < settings.number('loglevel')) return;
-    const nowMs = this.server.steadyMs();
+    const nowMs = this.server.uptimeMs();
     if (nowMs - this.secondBeganMs >= 1000) {
       this.secondBeganMs = nowMs;
       this.lines = 0;

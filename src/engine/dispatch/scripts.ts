@@ -322,7 +322,7 @@ export class Scripts implements ScriptHost {
     ctx.isBatch = ctx.inScript = true;
     if (!isExecuting) session.executionMicros = 0;
     session.isExecuting = true;
-    store.begin(server.thread, called.isFunction ? RUNS.function : RUNS.script, server.steadyMs());
+    store.begin(server.thread, called.isFunction ? RUNS.function : RUNS.script, server.uptimeMs());
     const mark = reply.mark();
     const outcome = called.isFunction
       ? engine.callFunction(called.name, args, FIRST_KEY, called.keys, reply)

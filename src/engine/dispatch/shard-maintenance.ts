@@ -34,7 +34,7 @@ export interface ShardMaintenanceParts {
   process: Int32Array;
   args: Args;
   reply: ReplyWriter;
-  steadyMs: () => number;
+  uptimeMs: () => number;
 }
 
 export class ShardMaintenance {
@@ -48,8 +48,8 @@ export class ShardMaintenance {
 
   /** Maintains the owned and the abandoned shards, and those that are ahead of the clock, at unix time `nowMs`. Returns true if there is more to do at once. */
   tick(nowMs: number): boolean {
-    const { latches, owns, isAbandoned, steadyMs, time } = this.parts;
-    const beganMs = steadyMs();
+    const { latches, owns, isAbandoned, uptimeMs, time } = this.parts;
+    const beganMs = uptimeMs();
     let more = false;
     // each tick begins with another shard, because one shard can use up a tick
     const shards = latches.length;
@@ -60,23 +60,23 @@ export class ShardMaintenance {
       if (!isAhead && !owns(shard) && !isAbandoned(shard)) continue;
       const endMs = beganMs + (isAhead ? AHEAD_BUDGET_MS : TICK_BUDGET_MS);
       let again = true;
-      while (again && steadyMs() < endMs) again = this.slice(shard, nowMs);
+      while (again && uptimeMs() < endMs) again = this.slice(shard, nowMs);
       more = more || again;
     }
     return more;
   }
 
   /** Unix ms of the earliest deadline in the owned shards; 0 if a latch is busy. For a server that rests: it reads all databases. */
-  nextDeadline(): number {
+  nextExpiry(): number {
     const { ctx, latches, owns, process } = this.parts;
     let next = Number.POSITIVE_INFINITY;
     if ((process[PROCESS.state] & STATE.replica) !== 0) return next;
     for (const [shard, latch] of latches.entries()) {
       if (!owns(shard) || !ctx.leads(shard)) continue;
       if (!latch.tryAcquire()) return 0;
-      const { databases, deadlines, fieldDeadlines } = ctx.spaces[shard];
+      const { databases, expiries, fieldExpiries } = ctx.spaces[shard];
       for (let db = 0; db < databases; db++)
-        next = Math.min(next, deadlines.firstDeadline(db), fieldDeadlines.firstDeadline(db));
+        next = Math.min(next, expiries.firstExpiry(db), fieldExpiries.firstExpiry(db));
       latch.release();
     }
     return next;
@@ -140,15 +140,15 @@ export class ShardMaintenance {
     ctx.writes = false;
     let steps = STEPS_PER_SLICE;
     for (let db = 0; db < ks.databases && steps > 0; db++) {
-      while (steps > 0 && ks.deadlines.firstDeadline(db) <= now) {
-        const h = ks.deadlines.firstEntry(db);
-        if (ctx.isHidden(ks, h)) ks.deadlines.update(db, 0, now + HIDDEN_DELAY_MS);
+      while (steps > 0 && ks.expiries.firstExpiry(db) <= now) {
+        const h = ks.expiries.firstEntry(db);
+        if (ctx.isHidden(ks, h)) ks.expiries.update(db, 0, now + HIDDEN_DELAY_MS);
         // the journal is behind: continue in a later tick
         else if (!removeExpiredKey(ctx, ks, db, h)) return this.expired(false);
         steps--;
       }
-      while (steps > 0 && ks.fieldDeadlines.firstDeadline(db) <= now) {
-        if (ctx.isHidden(ks, ks.fieldDeadlines.firstEntry(db))) break;
+      while (steps > 0 && ks.fieldExpiries.firstExpiry(db) <= now) {
+        if (ctx.isHidden(ks, ks.fieldExpiries.firstEntry(db))) break;
         const fields = removeExpiredFields(ctx, ks, db, steps);
         if (fields === 0) return this.expired(false);
         steps -= fields;

@@ -142,7 +142,7 @@ export class ShardRouter {
 
   /** Returns the number of keys of a command, and their arguments in `keyArgs`; -1: the arguments are wrong. */
   keysOf(command: Command, args: Args): number {
-    this.ctx.roomForArgs(args.count);
+    this.ctx.reserveForArgs(args.count);
     if (this.keyArgs.length < args.count) this.keyArgs = new Int32Array(this.ctx.hashes.length);
     return keyPositions(command, args, this.keyArgs);
   }

@@ -30,7 +30,7 @@ export interface ShardTimeParts {
   process: Int32Array;
   /** Reads the system clock, in unix ms. */
   nowMs: () => number;
-  steadyMs: () => number;
+  uptimeMs: () => number;
 }
 
 export class ShardTime {
@@ -100,7 +100,7 @@ export class ShardTime {
       command.spec.freesOnly === true || (args.count > 1 && isHistoryKey(args.buf, args.starts[1], args.ends[1]));
     for (let i = 0; i < heldCount; i++) {
       if (!this.isAhead(held[i])) continue;
-      if (isExpiry) this.f64s[held[i]][SHARD_F64.deletionTimeoutMs] = this.parts.steadyMs() + DELETION_TIMEOUT_MS;
+      if (isExpiry) this.f64s[held[i]][SHARD_F64.deletionTimeoutMs] = this.parts.uptimeMs() + DELETION_TIMEOUT_MS;
       else this.lower(held[i]);
     }
   }
@@ -133,18 +133,17 @@ export class ShardTime {
   /** Has a replica or follower waited in vain for deletions? The first call begins the wait. */
   private hasMasterStopped(shard: number): boolean {
     if (!this.followsMaster(shard)) return false;
-    const steadyMs = this.parts.steadyMs();
-    return steadyMs >= (this.f64s[shard][SHARD_F64.deletionTimeoutMs] ||= steadyMs + DELETION_TIMEOUT_MS);
+    const uptimeMs = this.parts.uptimeMs();
+    return uptimeMs >= (this.f64s[shard][SHARD_F64.deletionTimeoutMs] ||= uptimeMs + DELETION_TIMEOUT_MS);
   }
 
   private hasExpired(shard: number, nowMs: number): boolean {
     const { ctx } = this.parts;
     const ks = ctx.spaces[shard];
     for (let db = 0; db < ks.databases; db++) {
-      if (ks.deadlines.firstDeadline(db) <= nowMs) return true;
+      if (ks.expiries.firstExpiry(db) <= nowMs) return true;
       // Maintenance cannot delete the fields of a slot that is being imported, and writes must not wait for the import.
-      if (ks.fieldDeadlines.firstDeadline(db) <= nowMs && !ctx.isHidden(ks, ks.fieldDeadlines.firstEntry(db)))
-        return true;
+      if (ks.fieldExpiries.firstExpiry(db) <= nowMs && !ctx.isHidden(ks, ks.fieldExpiries.firstEntry(db))) return true;
     }
     return false;
   }

@@ -183,8 +183,8 @@ export class WaitingCommands {
     const start = reply.mark();
     const { resp, max } = reply;
     reply.resp = item.resp;
-    reply.max = start + (item.session?.peer?.outputRoom ?? executor.memory.maxReplyBytes);
-    evictor.makeRoomFor(item.command, item.args, item.db);
+    reply.max = start + (item.session?.peer?.outputCapacity ?? executor.memory.maxReplyBytes);
+    evictor.ensureCapacityFor(item.command, item.args, item.db);
     const bits = facts.stateBits();
     const outcome = placement === null ? this.run(item, bits, false) : this.runIfPlaced(item, bits, placement);
     reply.resp = resp;

@@ -14,7 +14,7 @@
  * Invariant 2: writers never wait for readers. A reader that is more than a ring behind has lost records: read() reports that and continues
  *   at the head.
  * Invariant 3: `version` counts records and is stored after their bytes. A reader that sees no new version may sleep, because each writer
- *   rings the listening workers afterwards (`ringListeners`).
+ *   rings the listening workers afterwards (`wakeListeners`).
  */
 import { copyInto } from '../../../native-free-shm/bytes.ts';
 import { bufferOf, sharedBytes } from '../../../native-free-shm/shared-bytes.ts';
@@ -115,7 +115,7 @@ export class EventLog {
   private readonly f64: Float64Array;
   private readonly ring: Buffer;
   private readonly worker: number;
-  private readonly ringWorker: (worker: number) => void;
+  private readonly wakeWorker: (worker: number) => void;
   /** The bytes that this thread has appended since it last rang the listeners. Until it does, they may not read at all. */
   private unannouncedBytes = 0;
   /** After READ_LOST: the position of the first record that was not shown. */
@@ -129,13 +129,13 @@ export class EventLog {
   private copyStart = 0;
   private copyEnd = 0;
 
-  constructor(memory: EventLogMemory, worker: number, ringWorker: (worker: number) => void) {
+  constructor(memory: EventLogMemory, worker: number, wakeWorker: (worker: number) => void) {
     this.i32 = new Int32Array(memory.control);
     this.f64 = new Float64Array(memory.control, 0, 2);
     this.ring = bufferOf(memory.ring);
     this.worker = worker;
     raiseWord(this.i32, STARTED, worker + 1);
-    this.ringWorker = ringWorker;
+    this.wakeWorker = wakeWorker;
   }
 
   /** Limit for a and b together. */
@@ -149,7 +149,7 @@ export class EventLog {
   }
 
   /** The bytes that this batch can still append before it overwrites its own first record. */
-  get burstRoom(): number {
+  get burstCapacity(): number {
     return this.ring.length - this.unannouncedBytes;
   }
 
@@ -257,12 +257,12 @@ export class EventLog {
   }
 
   /** Rings all listening workers if this thread has appended records. Called at the end of a batch, without latches. */
-  ringListeners(): void {
+  wakeListeners(): void {
     if (this.unannouncedBytes === 0) return;
     this.unannouncedBytes = 0;
     const started = Atomics.load(this.i32, STARTED);
     for (let worker = 0; worker < started; worker++) {
-      if (Atomics.load(this.i32, WORKERS + worker) !== 0) this.ringWorker(worker);
+      if (Atomics.load(this.i32, WORKERS + worker) !== 0) this.wakeWorker(worker);
     }
   }
 
@@ -288,7 +288,7 @@ export class EventLog {
   private fetch(): number {
     const wantBytes = this.missingBytes();
     const have = this.copyEnd - this.copyStart;
-    this.roomFor(have + wantBytes);
+    this.reserveFor(have + wantBytes);
     for (;;) {
       lockWord(this.i32, LOCK);
       const head = this.f64[HEAD];
@@ -307,7 +307,7 @@ export class EventLog {
       if (this.cursor === head) return READ_ALL;
       const missing = this.missingBytes();
       if (missing <= 0) return READ_MORE;
-      this.roomFor(this.copyEnd - this.copyStart + missing);
+      this.reserveFor(this.copyEnd - this.copyStart + missing);
     }
   }
 
@@ -328,11 +328,11 @@ export class EventLog {
   }
 
   /** Moves the copied bytes to the front of a buffer with room for `bytes`. */
-  private roomFor(bytes: number): void {
+  private reserveFor(bytes: number): void {
     const have = this.copyEnd - this.copyStart;
-    const room = Math.max(bytes, SLICE_BYTES * 2);
-    const isRight = this.copy.length >= room && (this.copy.length <= KEPT_BYTES || room > KEPT_BYTES);
-    const into = isRight ? this.copy : Buffer.allocUnsafeSlow(room);
+    const capacity = Math.max(bytes, SLICE_BYTES * 2);
+    const isRight = this.copy.length >= capacity && (this.copy.length <= KEPT_BYTES || capacity > KEPT_BYTES);
+    const into = isRight ? this.copy : Buffer.allocUnsafeSlow(capacity);
     this.copy.copy(into, 0, this.copyStart, this.copyEnd);
     this.copy = into;
     this.copyStart = 0;

@@ -59,7 +59,7 @@ export class PushHub {
     worker: number;
     workers: number;
     hashKey: [number, number];
-    ringWorker: (worker: number) => void;
+    wakeWorker: (worker: number) => void;
     /** Does this record still belong to the client with this id? */
     isOpen: (record: number, id: number) => boolean;
     /** Finds a client of this worker. */
@@ -68,7 +68,7 @@ export class PushHub {
     noteAllChanges: () => void;
   }) {
     const { memory, worker, workers } = parts;
-    this.log = new EventLog(memory.log, worker, parts.ringWorker);
+    this.log = new EventLog(memory.log, worker, parts.wakeWorker);
     this.registry = new SubscriptionRegistry(memory.registry, worker, workers, parts.hashKey);
     this.tracking = new TrackingClients({
       memory: memory.tracking,

@@ -319,7 +319,7 @@ export class SubscriptionRegistry {
       if (this.word(entry, IS_OVERRUN) !== 0) continue;
       const used = isInBurst ? (burstBytes.get(entry) ?? 0) + RECORD_HEADER_BYTES + bytes : 0;
       if (isInBurst) burstBytes.set(entry, used);
-      if (isInBurst && used > log.burstRoom / 2) this.overrun(log, entry);
+      if (isInBurst && used > log.burstCapacity / 2) this.overrun(log, entry);
       else isWanted = true;
     }
     return isWanted;

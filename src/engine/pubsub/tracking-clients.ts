@@ -174,7 +174,7 @@ export class TrackingClients {
       this.readers.add(listener);
       this.keyBytes += READER_HEAP_BYTES;
     }
-    if (!this.hasRoom(KEY_HEAP_BYTES + end - start)) return;
+    if (!this.hasCapacity(KEY_HEAP_BYTES + end - start)) return;
     const first = this.keys.get(hash) ?? null;
     let entry = first;
     while (entry !== null && entry.key.compare(buf, start, end) !== 0) entry = entry.next;
@@ -189,7 +189,7 @@ export class TrackingClients {
   }
 
   /** See invariant 3. */
-  private hasRoom(bytes: number): boolean {
+  private hasCapacity(bytes: number): boolean {
     if (this.isFull) return false;
     this.isFull = this.keyBytes + this.items * ITEM_HEAP_BYTES + bytes > HEAP_SHARE.trackedKeys;
     if (this.isFull) this.log.append(EVENT.trackingFull, -1, this.worker, 0, NO_BYTES, 0, 0);

@@ -14,7 +14,7 @@ import { codeLength, forgetCode } from '../../lua/runtime/code-files.ts';
 import {
   allocate,
   BYTES_PER_MEASUREMENT,
-  hasRoom,
+  hasCapacity,
   heapBytes,
   isHeapFull,
   resetLimits,
@@ -68,7 +68,7 @@ export interface EngineParts {
   host: ScriptHost;
   /** Redis's version, for redis.REDIS_VERSION. */
   version: string;
-  steadyMs: () => number;
+  uptimeMs: () => number;
   /** Each script has the same random numbers, as before Redis 7. */
   hasFixedRandom?: true;
 }
@@ -106,7 +106,7 @@ export class CompiledEngine implements ScriptEngine {
   }
 
   monotonicMs(): number {
-    return this.parts.steadyMs();
+    return this.parts.uptimeMs();
   }
 
   /** Compiles under the limits of a script. Returns the chunk's function, or the error. */
@@ -115,7 +115,7 @@ export class CompiledEngine implements ScriptEngine {
     this.heap.limitCachedCode();
     this.begin();
     this.isCompiling = true;
-    this.endsMs = this.parts.steadyMs() + COMPILE_TIMEOUT_MS;
+    this.endsMs = this.parts.uptimeMs() + COMPILE_TIMEOUT_MS;
     try {
       return compile(countedTextOf(source, 0, source.length), chunk, library);
     } catch (thrown) {
@@ -194,12 +194,12 @@ export class CompiledEngine implements ScriptEngine {
   private shortage: 'not enough memory' | 'stack overflow' | null = null;
 
   private readonly mayGoOn = (): boolean => {
-    const nowMs = this.parts.steadyMs();
+    const nowMs = this.parts.uptimeMs();
     if (this.lookedMs === NOT_LOOKED) this.lookedMs = nowMs;
     if (nowMs - this.lookedMs < LOOK_MS) return true;
     this.lookedMs = nowMs;
     // without room for the commands of other clients it could stay there for good
-    this.shortage = isHeapFull() ? 'not enough memory' : hasRoom() ? null : 'stack overflow';
+    this.shortage = isHeapFull() ? 'not enough memory' : hasCapacity() ? null : 'stack overflow';
     run.isInServer = true;
     this.hasEnded = this.shortage !== null || nowMs > this.endsMs || !(this.isCompiling || this.parts.host.runsOn());
     run.isInServer = false;
@@ -266,7 +266,7 @@ export class CompiledEngine implements ScriptEngine {
   /** Runs the code of a library. Returns what it has registered, or the error. */
   private register(main: LuaFunction, timeoutMs: number): Registered[] | string {
     this.begin();
-    this.endsMs = this.parts.steadyMs() + timeoutMs;
+    this.endsMs = this.parts.uptimeMs() + timeoutMs;
     try {
       return this.loader.load(() => void main());
     } catch (thrown) {

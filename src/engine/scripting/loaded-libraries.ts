@@ -22,7 +22,7 @@ const RETRY_FACTOR = 10;
 /** The heap that this thread needs to know a library or a function, besides their texts. */
 const ENTRY_BYTES = 400;
 const MAX_LOGGED_LENGTH = 500;
-const OUT_OF_ROOM = 'OOM there is no room for another library';
+const OUT_OF_CAPACITY = 'OOM there is no room for another library';
 
 /** A function that FCALL can call. */
 export interface KnownFunction extends LibraryFunction {
@@ -152,12 +152,12 @@ export class LoadedLibraries {
   }
 
   private put(name: string, code: Buffer, { functions }: LoadedLibrary, maxBytes: number | null): string | null {
-    if (maxBytes === null) return this.store.putLibrary(name, code) ? null : OUT_OF_ROOM;
+    if (maxBytes === null) return this.store.putLibrary(name, code) ? null : OUT_OF_CAPACITY;
     // each thread has a copy of all code, and a list of all functions
     const { maxCodeBytes } = this.engine();
     const replaced = this.known.has(name) ? listingBytes(this.functionsOf(name)) : 0;
     const fits = this.listedBytes - replaced + listingBytes(functions) <= maxCodeBytes / 2;
-    return fits && this.store.putLibrary(name, code, Math.min(maxBytes, maxCodeBytes)) ? null : OUT_OF_ROOM;
+    return fits && this.store.putLibrary(name, code, Math.min(maxBytes, maxCodeBytes)) ? null : OUT_OF_CAPACITY;
   }
 
   private conflictOf(library: string, functions: readonly LibraryFunction[]): string | null {

@@ -1,6 +1,6 @@
 /** The table `redis` that scripts see. */
 import { createHash } from 'node:crypto';
-import { allocate, detachedText, hasRoom, joinedText, run, SCRIPT_ENDED, spend } from '../../lua/runtime/limits.ts';
+import { allocate, detachedText, hasCapacity, joinedText, run, SCRIPT_ENDED, spend } from '../../lua/runtime/limits.ts';
 import { LuaError, runningLine } from '../../lua/runtime/lua-errors.ts';
 import { type LuaFunction, type LuaValue, NO_RESULTS } from '../../lua/runtime/lua-values.ts';
 import { argumentText, numberOf, textOfNumber } from '../../lua/runtime/number-texts.ts';
@@ -68,7 +68,7 @@ export class RedisLibrary {
     replies.resp = this.resp;
     const mark = replies.mark();
     replies.max = mark + run.maxHeapBytes;
-    if (!hasRoom()) throw new LuaError('stack overflow', 1);
+    if (!hasCapacity()) throw new LuaError('stack overflow', 1);
     run.isInServer = true;
     const isAnswered = this.host.call(args, replies, this.commandOf(values[0] as string));
     run.isInServer = false;

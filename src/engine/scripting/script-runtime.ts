@@ -11,7 +11,7 @@ import { scriptSha } from './script-sha.ts';
 import { NOT_STORED, type ScriptHandle } from './script-sources.ts';
 import type { ScriptStore } from './script-store.ts';
 
-const OUT_OF_ROOM = 'OOM there is no room for another script';
+const OUT_OF_CAPACITY = 'OOM there is no room for another script';
 /** Eviction of keys frees no script, so scripts must not be able to take the place of all keys. */
 const MAXMEMORY_SHARE = 0.1;
 const MIN_BUDGET_BYTES = 8 * 1024 * 1024;
@@ -121,7 +121,7 @@ export class ScriptRuntime {
     const { handle, evicted } = this.store.scripts.add(sha, source, isLoaded, maxBytes);
     script.handle = handle;
     onEvicted(evicted + (handle === NOT_STORED && !isLoaded ? 1 : 0));
-    return handle === NOT_STORED && isLoaded ? OUT_OF_ROOM : script.header;
+    return handle === NOT_STORED && isLoaded ? OUT_OF_CAPACITY : script.header;
   }
 
   private compile(sha: string, source: Buffer): CompiledScript | string {

@@ -176,10 +176,10 @@ export class ScriptStore {
   }
 
   /** This thread starts to run a script. `kind`: one of RUNS. */
-  begin(thread: number, kind: number, steadyMs: number): void {
+  begin(thread: number, kind: number, uptimeMs: number): void {
     const { words } = this;
     const at = this.place(thread);
-    this.beganMs[thread % MAX_THREADS] = steadyMs;
+    this.beganMs[thread % MAX_THREADS] = uptimeMs;
     words[at + FATE] = 0;
     words[at + NUMBER]++;
     Atomics.store(words, at + KIND, kind);
@@ -255,17 +255,17 @@ export class ScriptStore {
   }
 
   /** How long a thread's script has been running, in ms. */
-  runsForMs(thread: number, steadyMs: number): number {
-    return steadyMs - this.beganMs[thread % MAX_THREADS];
+  runsForMs(thread: number, uptimeMs: number): number {
+    return uptimeMs - this.beganMs[thread % MAX_THREADS];
   }
 
   /** The thread whose script has been running longest, if at least `ms`; 0: none. */
-  slowThread(ms: number, steadyMs: number): number {
+  slowThread(ms: number, uptimeMs: number): number {
     let slowest = 0;
     let longest = ms;
     for (let thread = 1; thread < MAX_THREADS; thread++) {
       if (this.runs(thread) === RUNS.nothing) continue;
-      const runs = this.runsForMs(thread, steadyMs);
+      const runs = this.runsForMs(thread, uptimeMs);
       if (runs < longest) continue;
       longest = runs;
       slowest = thread;

@@ -69,12 +69,12 @@ const PINNED = 1 << 16;
 
 /** Offset and size of each text in a record. */
 const TEXTS = {
-  addr: { index: 0, at: 128, room: 160 },
-  laddr: { index: 1, at: 288, room: 160 },
-  name: { index: 2, at: 448, room: 256 },
-  libName: { index: 3, at: 704, room: 128 },
-  libVersion: { index: 4, at: 832, room: 64 },
-  user: { index: 5, at: 896, room: 128 },
+  addr: { index: 0, at: 128, maxBytes: 160 },
+  laddr: { index: 1, at: 288, maxBytes: 160 },
+  name: { index: 2, at: 448, maxBytes: 256 },
+  libName: { index: 3, at: 704, maxBytes: 128 },
+  libVersion: { index: 4, at: 832, maxBytes: 64 },
+  user: { index: 5, at: 896, maxBytes: 128 },
 } as const;
 type TextName = keyof typeof TEXTS;
 
@@ -626,7 +626,7 @@ export class ClientRecords {
 
   private writeText(record: number, name: TextName, text: string): void {
     const field = TEXTS[name];
-    const written = this.bytes.write(text, record * RECORD_BYTES + field.at, field.room, 'latin1');
+    const written = this.bytes.write(text, record * RECORD_BYTES + field.at, field.maxBytes, 'latin1');
     this.i32[record * RECORD_WORDS + LENGTHS + field.index] = written;
   }
 
@@ -634,7 +634,7 @@ export class ClientRecords {
     const field = TEXTS[name];
     const at = record * RECORD_BYTES + field.at;
     // a half-written length is harmless: the caller then reads again, but it must not read outside the field here
-    const length = Math.min(Math.max(this.i32[record * RECORD_WORDS + LENGTHS + field.index], 0), field.room);
+    const length = Math.min(Math.max(this.i32[record * RECORD_WORDS + LENGTHS + field.index], 0), field.maxBytes);
     return this.bytes.toString('latin1', at, at + length);
   }
 }

@@ -10,7 +10,7 @@
  * Invariant 2: a reset stores the current sums as the baseline, which readers subtract. So it never races with a writer.
  */
 /** Maximum number of commands. The acceptor allocates the statistics without loading the commands, which would slow down the start. */
-export const COMMAND_ROOM = 640;
+export const COMMAND_CAPACITY = 640;
 
 const CALLS = 0;
 const EXACT_CALLS = 1;

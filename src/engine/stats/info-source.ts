@@ -19,9 +19,9 @@ export interface InfoSpace {
   readonly rootCount: number;
   count(db: number): number;
   /** Keys with a deadline, and bytes of their heap. */
-  readonly deadlines: { count(db: number): number; bytes(db: number): number };
+  readonly expiries: { count(db: number): number; bytes(db: number): number };
   /** Hashes that have fields with a deadline. */
-  readonly fieldDeadlines: { count(db: number): number };
+  readonly fieldExpiries: { count(db: number): number };
   /** Large values are freed in steps. */
   readonly values: { readonly objectsPending: number; readonly objectsFreed: number };
   /** Bytes of the keys of each memory rule. */
@@ -102,7 +102,7 @@ export interface InfoSource {
   nowMs(): number;
   /** See Clock.monotonicMs. */
   monotonicMs(): number;
-  steadyMs(): number;
+  uptimeMs(): number;
 }
 
 /** The replication stream, and the replicas that get it. */

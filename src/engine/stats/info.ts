@@ -56,7 +56,7 @@ export function tableBytes(space: Pick<InfoSpace, 'root' | 'table'>, db: number)
 function overheadBytes({ spaces }: InfoSource): number {
   let bytes = sum(spaces, (space) => space.slots?.bytes ?? 0);
   for (const space of spaces)
-    for (let db = 0; db < space.rootCount; db++) bytes += tableBytes(space, db) + space.deadlines.bytes(db);
+    for (let db = 0; db < space.rootCount; db++) bytes += tableBytes(space, db) + space.expiries.bytes(db);
   return bytes;
 }
 
@@ -303,7 +303,7 @@ const PLAIN_STATS: readonly [field: string, counter: CounterName][] = [
   ['scripts_taken_back', 'scriptsTakenBack'],
   ['total_net_repl_output_bytes', 'replicaOutputBytes'],
   ['total_net_repl_input_bytes', 'replicationInputBytes'],
-  ['slave_expires_tracked_keys', 'localDeadlines'],
+  ['slave_expires_tracked_keys', 'localExpiries'],
   ['unexpected_error_replies', 'failedMasterCommands'],
   ['migrate_cached_sockets', 'cachedLinks'],
   ['sync_full', 'fullSyncs'],
@@ -395,8 +395,8 @@ function keyspace(source: InfoSource, fields: InfoFields, _commands: unknown, co
   const spaces = source.spaces.filter((_, shard) => counted === null || counted[shard]);
   for (let db = 0; db < source.databases; db++) {
     const keys = sum(spaces, (space) => space.count(db));
-    const expires = sum(spaces, (space) => space.deadlines.count(db));
-    const subexpiry = sum(spaces, (space) => space.fieldDeadlines.count(db));
+    const expires = sum(spaces, (space) => space.expiries.count(db));
+    const subexpiry = sum(spaces, (space) => space.fieldExpiries.count(db));
     const line = `keys=${keys},expires=${expires},avg_ttl=${source.averageTtl(db)},subexpiry=${subexpiry}`;
     if (keys > 0) fields.add(`db${db}`, line);
   }

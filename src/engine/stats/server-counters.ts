@@ -8,7 +8,7 @@ export const KEPT_COUNTERS: readonly string[] = [
   'changes',
   'scriptHeapBytes',
   'busyMs',
-  'localDeadlines',
+  'localExpiries',
   'cachedLinks',
 ];
 
@@ -57,7 +57,7 @@ export const COUNTER_NAMES = [
   'replicationInputBytes',
   'failedMasterCommands',
   'cachedLinks',
-  'localDeadlines',
+  'localExpiries',
 ] as const;
 export type CounterName = (typeof COUNTER_NAMES)[number];
 export type ServerCounters = Counters<CounterName>;

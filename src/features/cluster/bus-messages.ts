@@ -30,7 +30,7 @@ export function createBusLog(): BusLogMemory {
   return { log: createEventLog(1, EVENT_LOG_BYTES), doorbell: new SharedArrayBuffer(4) };
 }
 
-/** The log of messages for other nodes. Its `ringListeners` wakes the thread of the bus. */
+/** The log of messages for other nodes. Its `wakeListeners` wakes the thread of the bus. */
 export function busLog({ log, doorbell }: BusLogMemory): EventLog {
   const bell = new Doorbell(new Int32Array(doorbell), 0);
   return new EventLog(log, 0, () => bell.ring());
@@ -47,12 +47,12 @@ export class BusMessages {
     memory: PubsubMemory,
     outgoing: BusLogMemory,
     { maxWorkers, hashKey }: { maxWorkers: number; hashKey: [number, number] },
-    ringWorker: (worker: number) => void,
+    wakeWorker: (worker: number) => void,
   ) {
     this.outgoing = busLog(outgoing);
     this.doorbell = new Doorbell(new Int32Array(outgoing.doorbell), 0);
     // this thread only publishes there, which needs no worker number of its own
-    this.local = new EventLog(memory.log, 0, ringWorker);
+    this.local = new EventLog(memory.log, 0, wakeWorker);
     this.registry = new SubscriptionRegistry(memory.registry, 0, maxWorkers, hashKey);
   }
 
@@ -76,7 +76,7 @@ export class BusMessages {
     if (channel.length + message.length > this.local.maxBytes) return false;
     const both = Buffer.concat([channel, message]);
     this.registry.publish(isSharded, this.local, both, 0, channel.length, channel.length, both.length);
-    this.local.ringListeners();
+    this.local.wakeListeners();
     return true;
   }
 

@@ -52,10 +52,10 @@ export function addDatabaseMetrics(metrics: MetricText, server: ServerContext): 
     metrics.each(`redis_db_${name}`, 'gauge', help, only, (db) => ({ db: `db${db}` }), value);
   const filled = databases.filter((db) => sum((space) => space.count(db)) > 0);
   add('keys', 'Keys of the database.', databases, (db) => sum((space) => space.count(db)));
-  add('keys_expiring', 'Keys with an expiry time.', databases, (db) => sum((space) => space.deadlines.count(db)));
+  add('keys_expiring', 'Keys with an expiry time.', databases, (db) => sum((space) => space.expiries.count(db)));
   add('avg_ttl_seconds', 'Estimated average time to live.', filled, (db) => server.averageTtl(db) / 1000);
   add('keys_with_expiring_items', 'Hashes that have fields with an expiry time.', filled, (db) =>
-    sum((space) => space.fieldDeadlines.count(db)),
+    sum((space) => space.fieldExpiries.count(db)),
   );
 }
 

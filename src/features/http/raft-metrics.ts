@@ -5,7 +5,7 @@ import { dataAgeMs, isReachable, membersOf, openRegions } from '../raft/group-vi
 import { MODE, type RegionWords, STATUS } from '../raft/raft-memory.ts';
 import type { MetricText } from './metric-text.ts';
 
-export function addRaftMetrics(metrics: MetricText, { features: { raft }, counters, steadyMs }: ServerContext): void {
+export function addRaftMetrics(metrics: MetricText, { features: { raft }, counters, uptimeMs }: ServerContext): void {
   if (raft === undefined) return;
   const regions = openRegions(raft);
   const gauge = (name: string, help: string, value: (region: RegionWords) => number): void =>
@@ -28,7 +28,7 @@ export function addRaftMetrics(metrics: MetricText, { features: { raft }, counte
   gauge(
     'data_age_seconds',
     'Greatest age of the data here. Negative: unknown.',
-    (region) => dataAgeMs(region, steadyMs()) / 1000,
+    (region) => dataAgeMs(region, uptimeMs()) / 1000,
   );
   metrics.each(
     'skein_raft_member_reachable',

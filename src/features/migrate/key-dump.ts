@@ -20,8 +20,8 @@ const ELEMENTS_PER_CHECK = 16;
 
 export interface KeyDump {
   payload: Buffer[];
-  /** Unix ms, or NO_DEADLINE. */
-  deadline: number;
+  /** Unix ms, or NO_EXPIRY. */
+  expiry: number;
 }
 
 export function findKey(ks: Keyspace, db: number, key: Buffer): number {
@@ -36,10 +36,10 @@ export async function dumpKey(worker: WorkerThread, db: number, key: Buffer, inS
   const dump = await shardSteps.read(shard, (ks): KeyDump | null => {
     const h = findKey(ks, db, key);
     if (h === 0) return null;
-    if (inSteps && ks.memoryOf(h, SIZE_SAMPLES) > MAX_LATCHED_COPY_BYTES && versions.blocks.hasRoom())
+    if (inSteps && ks.memoryOf(h, SIZE_SAMPLES) > MAX_LATCHED_COPY_BYTES && versions.blocks.hasCapacity())
       return new LargeDump(versions, h, snapshotMemoryBound(settings.number('snapshot-memory'), access.liveBytes()));
     const { buf, pos } = payloadOf(ks, h, true);
-    return { payload: [Buffer.from(buf.subarray(0, pos))], deadline: ks.deadlineOf(h) };
+    return { payload: [Buffer.from(buf.subarray(0, pos))], expiry: ks.expiryOf(h) };
   });
   if (!(dump instanceof LargeDump)) return dump;
   while (await shardSteps.read(shard, () => dump.step()));
@@ -50,7 +50,7 @@ export async function dumpKey(worker: WorkerThread, db: number, key: Buffer, inS
 /** Used under the latch. */
 class LargeDump implements KeyDump {
   readonly payload: Buffer[] = [];
-  readonly deadline: number;
+  readonly expiry: number;
   isComplete = false;
   private readonly versions: ShardVersions;
   private readonly epoch: number;
@@ -68,7 +68,7 @@ class LargeDump implements KeyDump {
     this.reader = versions.beginSnapshot(this.epoch, limitBytes);
     const writer = (this.writer = new RdbValueWriter(new VersionView(versions.blocks, this.epoch), this.out));
     writer.entry(entry);
-    this.deadline = writer.deadline;
+    this.expiry = writer.expiry;
     this.out.byte(writer.rdbType());
     if (writer.type === TYPE_STRING) this.out.length(writer.word);
     else writer.begin();

@@ -91,7 +91,7 @@ export class KeyMoves {
         });
       }
     }
-    access.ringWorkers();
+    access.wakeWorkers();
     this.answer(move, error);
   }
 

@@ -2,7 +2,7 @@
 
 import { KEYS_PER_STEP } from '../../server/worker/shard-steps.ts';
 import type { WorkerThread } from '../../server/worker/worker-thread.ts';
-import { NO_DEADLINE } from '../../storage/keyspace/entry.ts';
+import { NO_EXPIRY } from '../../storage/keyspace/entry.ts';
 import { GENERIC_EVENT } from '../../storage/keyspace/key-events.ts';
 import { historyKey, isHistoryKey, isSessionKey } from '../../storage/keyspace/own-keys.ts';
 import { slotOf } from '../../storage/keyspace/slot.ts';
@@ -121,9 +121,9 @@ export class KeyTransfer {
       const key = order.keys[at];
       const dump = await dumpKey(worker, this.db, key);
       const nowMs = worker.host.clock.wallMs();
-      if (dump === null || (dump.deadline !== NO_DEADLINE && dump.deadline <= nowMs)) continue;
+      if (dump === null || (dump.expiry !== NO_EXPIRY && dump.expiry <= nowMs)) continue;
       // the clock of the target may differ
-      const ttl = dump.deadline === NO_DEADLINE ? 0 : dump.deadline - nowMs;
+      const ttl = dump.expiry === NO_EXPIRY ? 0 : dump.expiry - nowMs;
       const options = order.replaces || this.followsItsKey(at) ? ['REPLACE'] : [];
       batch.set(key, [this.isCluster ? 'RESTORE-ASKING' : 'RESTORE', key, ttl, dump.payload, ...options]);
       for (const piece of dump.payload) bytes += piece.length;

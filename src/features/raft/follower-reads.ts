@@ -49,10 +49,10 @@ export function followerServes(
   raft: RaftWords,
   { mode, status, number }: RegionWords,
   choice: ReadChoice,
-  steadyMs: number,
+  uptimeMs: number,
 ): boolean {
   if (mode !== MODE.following) return false;
   if (choice.readMode === READ_MODE.after)
     return status[STATUS.applied] >= indexIn(choice.afterToken, number) && !lacksSplit(raft, number);
-  return choice.readMode === READ_MODE.stale && steadyMs - status[STATUS.freshAtMs] <= choice.staleMs;
+  return choice.readMode === READ_MODE.stale && uptimeMs - status[STATUS.freshAtMs] <= choice.staleMs;
 }

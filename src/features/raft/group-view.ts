@@ -47,7 +47,7 @@ export function nodeName(raft: RaftWords, id: NodeId): string {
 }
 
 /** The data of a region lacks at most the writes of this many ms. -1: unknown. */
-export function dataAgeMs({ status }: RegionWords, steadyMs: number): number {
-  const age = steadyMs - status[STATUS.freshAtMs];
+export function dataAgeMs({ status }: RegionWords, uptimeMs: number): number {
+  const age = uptimeMs - status[STATUS.freshAtMs];
   return Number.isFinite(age) ? Math.max(Math.ceil(age), 0) : -1;
 }

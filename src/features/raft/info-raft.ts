@@ -23,7 +23,7 @@ function roleIn(raft: RaftWords, region: RegionWords): string {
   return description.role === 'follower' ? 'follower' : 'candidate';
 }
 
-function regionFields(raft: RaftWords, region: RegionWords, steadyMs: number): [string, string | number][] {
+function regionFields(raft: RaftWords, region: RegionWords, uptimeMs: number): [string, string | number][] {
   const { status } = region;
   const description = region.description.read();
   const nodes = description?.members.nodes ?? [];
@@ -39,21 +39,21 @@ function regionFields(raft: RaftWords, region: RegionWords, steadyMs: number): [
     commit_index: status[STATUS.committed],
     applied_index: status[STATUS.applied],
     snapshot_index: status[STATUS.snapshotIndex],
-    data_age_ms: dataAgeMs(region, steadyMs),
-    lease_ms: Math.max(Math.floor(status[STATUS.leaseUntilMs] - steadyMs), 0),
+    data_age_ms: dataAgeMs(region, uptimeMs),
+    lease_ms: Math.max(Math.floor(status[STATUS.leaseUntilMs] - uptimeMs), 0),
     disk: description?.disk ?? 'ok',
     failed_index: description?.failure?.index ?? 0,
   });
 }
 
 /** The single fields are those of region 0. */
-export function raftSection({ features: { raft }, steadyMs, counters }: InfoSource, fields: InfoFields): void {
+export function raftSection({ features: { raft }, uptimeMs, counters }: InfoSource, fields: InfoFields): void {
   fields.add('raft_enabled', raft === undefined ? 0 : 1);
   if (raft === undefined) return;
   const regions = openRegions(raft);
   fields.add('raft_group_id', raft.node.read()?.groupId ?? '');
   fields.add('raft_node_id', ownId(raft));
-  for (const [name, value] of regionFields(raft, raft.regions[0], steadyMs())) fields.add(`raft_${name}`, value);
+  for (const [name, value] of regionFields(raft, raft.regions[0], uptimeMs())) fields.add(`raft_${name}`, value);
   fields.add('raft_relayed_commands', counters.sum('relayedCommands'));
   const descriptions = regions.map(({ description }) => description.read());
   fields.add(
@@ -64,7 +64,7 @@ export function raftSection({ features: { raft }, steadyMs, counters }: InfoSour
   fields.add('raft_regions', regions.length);
   for (const region of regions) {
     const shards = `${raft.regionOfShard.indexOf(region.number)}-${raft.regionOfShard.lastIndexOf(region.number)}`;
-    const pairs = regionFields(raft, region, steadyMs()).map((pair) => pair.join('='));
+    const pairs = regionFields(raft, region, uptimeMs()).map((pair) => pair.join('='));
     fields.add(`raft_region${region.number}`, `shards=${shards},${pairs.join()}`);
   }
   for (const { id, host, port, raftPort, isVoter } of membersOf(raft)) {

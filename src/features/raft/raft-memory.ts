@@ -44,7 +44,7 @@ export const STATUS = {
   committed: 4,
   applied: 5,
   snapshotIndex: 6,
-  /** Both by Clock.steadyMs. */
+  /** Both by Clock.uptimeMs. */
   leaseUntilMs: 7,
   freshAtMs: 8,
 } as const;

@@ -57,8 +57,8 @@ function quorumWaits({ host, durability, executor, server }: WorkerThread, raft:
     raft,
     journals: durability.journals,
     batch: executor.batch,
-    steadyMs: host.clock.steadyMs,
-    ringRaftThread: () => durability.control.ringJournalThread(),
+    uptimeMs: host.clock.uptimeMs,
+    wakeRaftThread: () => durability.control.wakeJournalThread(),
     countError: (line) => server.errorStats.count(line, 1, line.length),
   });
 }

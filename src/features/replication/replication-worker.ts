@@ -78,9 +78,9 @@ function messageHandlers(
 /** Loads the worker's share of the shards from the snapshot of the master. */
 function* loadSnapshot({ access, loader }: WorkerThread, request: SyncLoadRequest): LoadJob {
   const reader = request.share.part;
-  const ringWorker = (worker: number): void => access.ringWorker(worker);
+  const wakeWorker = (worker: number): void => access.wakeWorker(worker);
   const parts = loader.rdbParts(shardsOf(request.share), 0, access.headers[reader]);
-  const outcome = yield* syncLoadSteps(request.source, { ...parts, ...request, reader, ringWorker });
+  const outcome = yield* syncLoadSteps(request.source, { ...parts, ...request, reader, wakeWorker });
   yield* loader.waitForDelay();
   return { kind: 'sync-loaded', outcome };
 }

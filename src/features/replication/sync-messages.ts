@@ -3,7 +3,7 @@ import type { PipeMemory } from '../../../native-free-shm/broadcast-pipe.ts';
 import type { LoadShare } from '../../server/threads/thread-messages.ts';
 import type { ReplicaOptions } from '../../storage/backlog/replica-options.ts';
 import type { ReplicaPlace } from '../../storage/backlog/replica-table.ts';
-import type { StreamPlace } from '../../storage/backlog/stream-place.ts';
+import type { StreamPosition } from '../../storage/backlog/stream-place.ts';
 import type { SumShare } from '../../storage/files/rdb-input.ts';
 import type { RdbLoaded } from '../../storage/files/rdb-load.ts';
 import type { JournalStart } from '../../storage/journal/journal-memory.ts';
@@ -42,7 +42,7 @@ export type SyncLoaded = { loaded: RdbLoaded; libraries: string[] } | SyncFailur
 
 /** What belongs to the keys in the hidden databases. */
 export interface DataSwap {
-  place: StreamPlace;
+  place: StreamPosition;
   /** Codes of the function libraries, latin1. */
   libraries: string[];
   /** By shard: the new file of its journal. Empty: the journals stay as they are. */

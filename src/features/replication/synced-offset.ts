@@ -2,17 +2,17 @@
  * How much of the replication stream is on stable storage. A master sends that much (master/durable-head.ts), and a replica acknowledges it
  * for WAITAOF. It waits for one offset at a time, so it also advances while writes go on.
  */
-import { endStamps } from '../../engine/api/journal-stamps.ts';
+import { endPositions } from '../../engine/api/journal-stamps.ts';
 import type { Journal } from '../../storage/journal/journal.ts';
 
 export class SyncedOffset {
   private synced: number;
   /** The next offset, and the journal positions that it waits for. */
-  private next: { offset: number; stamps: number[] } | null = null;
-  private readonly areSynced: (stamps: number[]) => boolean;
+  private next: { offset: number; positions: number[] } | null = null;
+  private readonly areSynced: (positions: number[]) => boolean;
 
   /** `first`: the result until something is synced. */
-  constructor(first: number, areSynced: (stamps: number[]) => boolean) {
+  constructor(first: number, areSynced: (positions: number[]) => boolean) {
     this.synced = first;
     this.areSynced = areSynced;
   }
@@ -20,8 +20,8 @@ export class SyncedOffset {
   /** Returns the synced offset. `journals` have all changes before `offset`. */
   update(offset: number, journals: readonly Journal[]): number {
     while (this.synced < offset) {
-      this.next ??= { offset, stamps: endStamps(journals) };
-      if (!this.areSynced(this.next.stamps)) break;
+      this.next ??= { offset, positions: endPositions(journals) };
+      if (!this.areSynced(this.next.positions)) break;
       this.skipTo(this.next.offset);
     }
     return this.synced;

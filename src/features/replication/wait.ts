@@ -3,7 +3,7 @@
 import { msArgument } from '../../commands/blocking/blocking.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import { longArgument } from '../../engine/api/integer-arguments.ts';
-import { areSynced, endStamps } from '../../engine/api/journal-stamps.ts';
+import { areSynced, endPositions } from '../../engine/api/journal-stamps.ts';
 import type { Session } from '../../engine/api/session.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
@@ -60,7 +60,7 @@ export function wait(session: Session, args: Args, reply: ReplyWriter): void {
   const isDone = (): boolean => replication.replicas.countAcked(offset) >= replicas;
   if (isDone() || session.isExecuting) return answer(reply);
   replication.askFor(offset);
-  blocked.blockUntil(session, args, timeoutMs, answer, { stamps: [], areDurable: isDone }, reply);
+  blocked.blockUntil(session, args, timeoutMs, answer, { positions: [], areDurable: isDone }, reply);
 }
 
 export function waitaof(session: Session, args: Args, reply: ReplyWriter): void {
@@ -71,16 +71,16 @@ export function waitaof(session: Session, args: Args, reply: ReplyWriter): void 
   if (replication.follows) return reply.error(WAITAOF_ON_REPLICA);
   if (local === 1 && !journals.some((journal) => journal.enabled)) return reply.error(NO_JOURNAL);
   // the writes of this connection are before them
-  const stamps = endStamps(journals);
+  const positions = endPositions(journals);
   const offset = replication.changedNow();
   const synced = (): number => replication.replicas.countAcked(offset, true);
   const answer = (to: ReplyWriter): void => {
     to.array(2);
-    to.integer(stamps.length > 0 && areSynced(journals, stamps) ? 1 : 0);
+    to.integer(positions.length > 0 && areSynced(journals, positions) ? 1 : 0);
     to.integer(synced());
   };
-  const areDurable = (): boolean => (local === 0 || areSynced(journals, stamps)) && synced() >= replicas;
+  const areDurable = (): boolean => (local === 0 || areSynced(journals, positions)) && synced() >= replicas;
   if (areDurable() || session.isExecuting) return answer(reply);
   if (replicas > 0) replication.askFor(offset);
-  session.server.blocked.blockUntil(session, args, timeoutMs, answer, { stamps, areDurable }, reply);
+  session.server.blocked.blockUntil(session, args, timeoutMs, answer, { positions, areDurable }, reply);
 }

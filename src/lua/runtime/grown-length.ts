@@ -13,12 +13,12 @@ export function grownLength(values: readonly LuaValue[]): number {
   let total = 0;
   let arraySize = 0;
   let hashSize = 0;
-  let room = 0;
+  let capacity = 0;
   for (let key = 1; key <= values.length; key++) {
     const isHere = values[key - 1] !== undefined;
     const slice = roundedLog2(key);
     if (key > arraySize) {
-      if (room > 0) room--;
+      if (capacity > 0) capacity--;
       else {
         // the new key counts, even if its value is nil
         counts[slice]!++;
@@ -27,7 +27,7 @@ export function grownLength(values: readonly LuaValue[]): number {
         counts[slice]!--;
         arraySize = array.size;
         hashSize = others === 0 ? 0 : 2 ** roundedLog2(others);
-        room = hashSize - others;
+        capacity = hashSize - others;
       }
     }
     if (!isHere) continue;

@@ -132,23 +132,23 @@ const SHALLOW = 250;
 /** So many values take at most 4 MB of stack: a call can pass them through four functions. */
 const MAX_SPREAD_VALUES = 128 * 1024;
 /** As arguments, a quarter of a megabyte of stack. A command needs less. */
-const ROOM: readonly undefined[] = new Array(32_768).fill(undefined);
+const CAPACITY: readonly undefined[] = new Array(32_768).fill(undefined);
 /** This many times ROOM is enough for SHALLOW calls, MAX_SPREAD_VALUES and a command. A thread has four times as much at its start. */
-const AMPLE_ROOMS = 32;
-const STEPS_PER_ROOM = 5000;
+const AMPLE_CAPACITIES = 32;
+const STEPS_PER_CAPACITY = 5000;
 
-let roomsLeft = 0;
+let capacitiesLeft = 0;
 
-function takeRoom(): void {
-  run.steps -= STEPS_PER_ROOM;
-  if (roomsLeft-- > 0) Reflect.apply(takeRoom, undefined, ROOM);
+function takeCapacity(): void {
+  run.steps -= STEPS_PER_CAPACITY;
+  if (capacitiesLeft-- > 0) Reflect.apply(takeCapacity, undefined, CAPACITY);
 }
 
 /** Measures the stack by filling it. */
-function hasRooms(count: number): boolean {
-  roomsLeft = count;
+function hasCapacities(count: number): boolean {
+  capacitiesLeft = count;
   try {
-    takeRoom();
+    takeCapacity();
     return true;
   } catch {
     return false;
@@ -158,10 +158,10 @@ function hasRooms(count: number): boolean {
 /**
  * Is there enough stack for a command of the server? If it became full inside of a command, that would leave data half changed.
  */
-export function hasRoom(): boolean {
-  if (run.depth + run.below > SHALLOW) return hasRooms(1);
+export function hasCapacity(): boolean {
+  if (run.depth + run.below > SHALLOW) return hasCapacities(1);
   if (run.spreadValues <= MAX_SPREAD_VALUES) return true;
-  if (!hasRooms(AMPLE_ROOMS)) return hasRooms(1);
+  if (!hasCapacities(AMPLE_CAPACITIES)) return hasCapacities(1);
   run.spreadValues = 0;
   return true;
 }

@@ -37,11 +37,11 @@ import { Saving } from '../persistence/saving.ts';
 import { Snapshots } from '../persistence/snapshots.ts';
 import { underAllLatchesSoon } from '../threads/all-latches.ts';
 import { commandsNamedBy } from '../threads/command-names.ts';
+import { IdleMode } from '../threads/idle-mode.ts';
 import { MemoryPrefaulter } from '../threads/memory-prefaulter.ts';
 import { handleMessage } from '../threads/message-handlers.ts';
 import { maxClients, openFileLimit } from '../threads/open-files.ts';
 import { runPeriodically } from '../threads/periodic-tasks.ts';
-import { Rest } from '../threads/rest.ts';
 import { RunningScripts } from '../threads/running-scripts.ts';
 import { Supervisor, type WorkerLink } from '../threads/supervisor.ts';
 import type { Identity } from '../threads/thread-messages.ts';
@@ -178,12 +178,12 @@ export class Acceptor {
       snapshots,
       dataKeeper: () => this.dataKeeper,
     });
-    this.clientPause = new ClientPause(access, () => access.ringWorkers(), host);
-    this.stream = new StreamLog(memory.replication, (worker) => access.ringWorker(worker));
+    this.clientPause = new ClientPause(access, () => access.wakeWorkers(), host);
+    this.stream = new StreamLog(memory.replication, (worker) => access.wakeWorker(worker));
     this.shutdown = new Shutdown({
       ...{ host, log, settings, access, journal, supervisor },
       hooks: this.featureParts,
-      isBusy: () => runningScripts.isBusy(settings.number('busy-reply-threshold'), host.clock.steadyMs()),
+      isBusy: () => runningScripts.isBusy(settings.number('busy-reply-threshold'), host.clock.uptimeMs()),
       hasJournalThread: () => this.journalThreads.startIfNeeded(),
       save: () => snapshots.save(() => {}, false),
       stopSaving: () => snapshots.stop(),
@@ -209,7 +209,7 @@ export class Acceptor {
       denyTls: (worker, socket, reply) => supervisor.send(worker, { kind: 'deny-tls', socket, reply }),
     });
     this.router = new ConnectionRouter({
-      ...{ settings, owners: access.owners, counters: counters.own(workers), steadyMs: host.clock.steadyMs },
+      ...{ settings, owners: access.owners, counters: counters.own(workers), uptimeMs: host.clock.uptimeMs },
       idleCores: idleCoresMeter(),
       openConnections: () => this.newConnections.open,
       isStuck: (worker) => this.newConnections.isStuck(worker),
@@ -262,7 +262,7 @@ export class Acceptor {
     await this.startThreads(staticReader);
     this.limitClients();
     await this.listenUnix();
-    const rest = new Rest(host, access, ACCEPTOR, this.counters);
+    const rest = new IdleMode(host, access, ACCEPTOR, this.counters);
     const wakeTasks = runPeriodically(
       host,
       [...acceptorTasks(this), ...featureParts.flatMap(({ tasks = [] }) => tasks)],
@@ -270,13 +270,13 @@ export class Acceptor {
         access.mustHoldNothing();
         return host.clock.monotonicMs();
       },
-      (steadyMs) => rest.begins(steadyMs),
+      (uptimeMs) => rest.begins(uptimeMs),
     );
-    const onRing = host.guard(() => {
+    const onWake = host.guard(() => {
       wakeTasks();
       return false;
     }, false);
-    access.doorbells[ACCEPTOR].listen(onRing);
+    access.doorbells[ACCEPTOR].listen(onWake);
     host.atExit(() => access.doorbells[ACCEPTOR].close());
     const timeout = host.after(TIMEOUT_MS, () => newConnections.acceptAll());
     await this.load();

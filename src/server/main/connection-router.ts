@@ -23,8 +23,8 @@ export interface ConnectionRouterParts {
   owners: Pick<ShardOwners, 'inService'>;
   /** The acceptor's own. */
   counters: Float64Array;
-  steadyMs: () => number;
-  idleCores: (steadyMs: number) => number;
+  uptimeMs: () => number;
+  idleCores: (uptimeMs: number) => number;
   openConnections: () => number;
   isStuck: (worker: number) => boolean;
   send: (worker: number, message: RoutingToWorker) => void;
@@ -58,12 +58,12 @@ export class ConnectionRouter {
   }
 
   noteReport(worker: number, report: LoadReport): void {
-    this.latest.set(worker, { report, atMs: this.parts.steadyMs() });
+    this.latest.set(worker, { report, atMs: this.parts.uptimeMs() });
   }
 
   /** Called once a round. */
   tick(): void {
-    if (this.isOn) this.decide(this.parts.steadyMs());
+    if (this.isOn) this.decide(this.parts.uptimeMs());
     this.parts.counters[COUNTER.servingWorkers] = this.serving;
   }
 

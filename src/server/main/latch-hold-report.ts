@@ -35,7 +35,7 @@ export class LatchHoldReport {
   }
 
   tick(): void {
-    const hold = this.watch.check(this.host.clock.steadyMs());
+    const hold = this.watch.check(this.host.clock.uptimeMs());
     if (hold !== null) this.report(hold, this.access.heartbeats.taskWord(hold.thread)[0]);
   }
 

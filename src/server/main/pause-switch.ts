@@ -17,17 +17,17 @@ const POLL_MS = 1;
 
 export class ClientPause {
   private readonly access: ShardAccess;
-  private readonly ringWorkers: () => void;
+  private readonly wakeWorkers: () => void;
   private readonly host: Pick<Host, 'clock' | 'after'>;
   private queue: Promise<void> = Promise.resolve();
   /** A failover and a shutdown pause writes. CLIENT UNPAUSE does not end that. */
   private readonly holders = new Set<object>();
   private timer: Timer | undefined;
 
-  /** `ringWorkers` wakes all workers, which run their paused commands. */
-  constructor(access: ShardAccess, ringWorkers: () => void, host: Pick<Host, 'clock' | 'after'>) {
+  /** `wakeWorkers` wakes all workers, which run their paused commands. */
+  constructor(access: ShardAccess, wakeWorkers: () => void, host: Pick<Host, 'clock' | 'after'>) {
     this.access = access;
-    this.ringWorkers = ringWorkers;
+    this.wakeWorkers = wakeWorkers;
     this.host = host;
   }
 
@@ -86,6 +86,6 @@ export class ClientPause {
     this.timer?.close();
     this.access.setState(this.holders.size > 0 ? STATE.pausedAll : PAUSE_BITS, false);
     this.access.pauseEnd[0] = 0;
-    this.ringWorkers();
+    this.wakeWorkers();
   }
 }

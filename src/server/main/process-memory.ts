@@ -8,7 +8,7 @@ import { createUsers } from '../../engine/acl/users.ts';
 import { createPubsubMemory } from '../../engine/pubsub/pubsub-memory.ts';
 import { createScriptStore } from '../../engine/scripting/script-store.ts';
 import { createClientRecords } from '../../engine/stats/client-records.ts';
-import { COMMAND_ROOM, createCommandStats } from '../../engine/stats/command-stats.ts';
+import { COMMAND_CAPACITY, createCommandStats } from '../../engine/stats/command-stats.ts';
 import { createErrorStats } from '../../engine/stats/error-stats.ts';
 import { createHotKeys } from '../../engine/stats/hot-keys-memory.ts';
 import { createLatencyEvents } from '../../engine/stats/latency-events.ts';
@@ -25,7 +25,7 @@ import { createReplicationMemory } from '../../storage/backlog/replication-memor
 import type { Sharding } from '../../storage/files/data-set.ts';
 import { createJournalMemory } from '../../storage/journal/journal-memory.ts';
 import { SLOTS } from '../../storage/keyspace/slot.ts';
-import { arenaRoom, createSharedMemory } from '../../storage/shard/shared-memory.ts';
+import { arenaCapacity, createSharedMemory } from '../../storage/shard/shared-memory.ts';
 import { createTopologyMemory } from '../../storage/shard/topology.ts';
 import { TlsStore } from '../net/tls-store.ts';
 import { clientCapacity } from '../threads/open-files.ts';
@@ -52,7 +52,7 @@ export function createProcessMemory(
   starts: readonly MainStart[],
 ): ProcessMemory {
   const workers = maxWorkers(settings.number('max-workers'), firstWorkers);
-  const arenaBytes = Math.min(arenaRoom(totalmem()), maxShardBytes);
+  const arenaBytes = Math.min(arenaCapacity(totalmem()), maxShardBytes);
   const databases = settings.number('databases');
   const hashKey = starts.find((start) => start.hashKey !== undefined)?.hashKey ?? [random32() | 0, random32() | 0];
   const shared = createSharedMemory({
@@ -78,10 +78,10 @@ export function createProcessMemory(
     // There is a record for every value that CONFIG SET maxclients can accept.
     clients: createClientRecords(workers, clientCapacity()),
     counters: new SharedArrayBuffer(Counters.bytes(COUNTER_NAMES, workers + 1)),
-    commandStats: createCommandStats(COMMAND_ROOM, workers),
+    commandStats: createCommandStats(COMMAND_CAPACITY, workers),
     errorStats: createErrorStats(workers),
     samples: createServerSamples(),
-    latencyHistograms: createLatencyHistograms(COMMAND_ROOM, workers),
+    latencyHistograms: createLatencyHistograms(COMMAND_CAPACITY, workers),
     latencyEvents: createLatencyEvents(),
     slowLog: createSlowLog(),
     aclLog: createAclLog(),

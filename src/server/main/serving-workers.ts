@@ -40,8 +40,8 @@ export class ServingWorkers {
 
   private request({ busy, cores }: Demand): number {
     const { count } = this;
-    const room = Math.floor(cores + 1 - CORE_TO_JOIN);
-    if (busy >= count * BUSY && room > count) return room;
+    const capacity = Math.floor(cores + 1 - CORE_TO_JOIN);
+    if (busy >= count * BUSY && capacity > count) return capacity;
     return Math.max(1, Math.min(count, Math.ceil(busy / RELAXED), Math.floor(cores + 1 - CORE_TO_STAY)));
   }
 }

@@ -14,7 +14,7 @@ export class ShardBalancer {
   constructor(acceptor: Acceptor) {
     this.acceptor = acceptor;
     this.shardLoads = new ShardLoads(acceptor.memory.shardLoads, 0);
-    this.lastMs = acceptor.host.clock.steadyMs();
+    this.lastMs = acceptor.host.clock.uptimeMs();
     this.lastMicros = this.owners.map(() => 0);
   }
 
@@ -49,7 +49,7 @@ export class ShardBalancer {
 
   private measure(): number[] {
     const { lastMs, lastMicros } = this;
-    this.lastMs = this.acceptor.host.clock.steadyMs();
+    this.lastMs = this.acceptor.host.clock.uptimeMs();
     this.lastMicros = lastMicros.map((_, shard) => this.shardLoads.busyMicros(shard));
     return this.lastMicros.map((micros, shard) => (micros - lastMicros[shard]) / 1000 / (this.lastMs - lastMs));
   }
@@ -59,6 +59,6 @@ export class ShardBalancer {
     access.owners.change(owners, inService);
     host.watch(listeners.followOwners());
     // a worker that rests has planned its sleep by the deadlines in its old shards
-    access.ringWorkers();
+    access.wakeWorkers();
   }
 }

@@ -26,7 +26,7 @@ import { writeOutJournals } from '../persistence/journal-write-out.ts';
 import { WORKING_NAME } from '../persistence/snapshots.ts';
 import { underAllLatchesSoon } from '../threads/all-latches.ts';
 import { crashReport } from '../threads/crash-report.ts';
-import { stackOf } from '../threads/source-places.ts';
+import { stackOf } from '../threads/source-locations.ts';
 import type { Supervisor } from '../threads/supervisor.ts';
 import type { ServiceManager } from './service-manager.ts';
 
@@ -116,7 +116,7 @@ export class Shutdown {
   private onSignal(name: 'SIGTERM' | 'SIGINT'): void {
     const { log, settings, host } = this.parts;
     const isFirst = this.signalledMs === Number.NEGATIVE_INFINITY;
-    const nowMs = host.clock.steadyMs();
+    const nowMs = host.clock.uptimeMs();
     if (HAS_ECHO && nowMs - this.signalledMs < ECHO_MS) return;
     if (!isFirst && (this.begun || this.control.state !== 0)) {
       log.line('warning', `Received ${name} again, exiting now without waiting for anything`);
@@ -240,8 +240,8 @@ export class Shutdown {
     if (!hasJournalThread()) return control.state === 0;
     supervisor.expectJournalEnd();
     control.stop();
-    const endMs = host.clock.steadyMs() + JOURNAL_STOP_MS;
-    while (!control.stopped() && host.clock.steadyMs() < endMs) await pause(1);
+    const endMs = host.clock.uptimeMs() + JOURNAL_STOP_MS;
+    while (!control.stopped() && host.clock.uptimeMs() < endMs) await pause(1);
     return control.stopped() && control.state === 0;
   }
 

@@ -7,16 +7,16 @@ import type { Journal } from '../../storage/journal/journal.ts';
 import type { HeldOutput } from './outbox.ts';
 
 export interface CommitWait {
-  /** Is called at the end of a batch. Returns `stamps`, or a copy with what else the batch's replies wait for. */
-  withTickets(stamps: number[]): number[];
+  /** Is called at the end of a batch. Returns `positions`, or a copy with what else the batch's replies wait for. */
+  withTickets(positions: number[]): number[];
   /** Is called once for all batches of an event loop iteration, before the journals are written. */
   announceTickets(): void;
   /** Returns true if an output with these stamps may leave. */
-  areMet(stamps: readonly number[]): boolean;
+  areMet(positions: readonly number[]): boolean;
   /** If this is false, so is `areLost` for all stamps. */
   readonly mayLose: boolean;
   /** Returns true if one of the stamps will never be met. */
-  areLost(stamps: readonly number[]): boolean;
+  areLost(positions: readonly number[]): boolean;
   /** Replaces the uncommitted replies of an output whose stamps are lost with errors. */
   withoutLost(output: HeldOutput): Buffer;
 }
@@ -33,16 +33,16 @@ export class JournalWait implements CommitWait {
     this.needsSync = needsSync;
   }
 
-  withTickets(stamps: number[]): number[] {
-    return stamps;
+  withTickets(positions: number[]): number[] {
+    return positions;
   }
 
   announceTickets(): void {}
 
-  areMet(stamps: readonly number[]): boolean {
-    for (let i = 0; i < stamps.length; i += 2) {
-      const journal = this.journals[stamps[i]];
-      if ((this.needsSync(stamps[i]) ? journal.durable() : journal.written()) < stamps[i + 1]) return false;
+  areMet(positions: readonly number[]): boolean {
+    for (let i = 0; i < positions.length; i += 2) {
+      const journal = this.journals[positions[i]];
+      if ((this.needsSync(positions[i]) ? journal.durable() : journal.written()) < positions[i + 1]) return false;
     }
     return true;
   }

@@ -75,7 +75,7 @@ export class ConnectionOutput implements OutputSink {
   }
 
   /** Output that may be added before the hard limit closes the client; may be negative. */
-  hardRoom(): number {
+  hardCapacity(): number {
     const { hardBytes } = this.limit;
     const { replyBytes } = this.limits;
     if (this.owner.isAnonymous) return Math.min(hardBytes, MAX_ANONYMOUS_OUTPUT_BYTES) - this.bytes;

@@ -253,11 +253,11 @@ export class Connection implements Peer, OutputOwner {
     const { dispatcher, reply, limits } = thread;
     const open = session.server.users.isOpen;
     const { isAnonymous } = this;
-    const room = this.output.hardRoom();
-    let endsAt = reply.pos + Math.min(BATCH_OUTPUT_BYTES, room);
+    const capacity = this.output.hardCapacity();
+    let endsAt = reply.pos + Math.min(BATCH_OUTPUT_BYTES, capacity);
     // only beyond this output can a reply be large enough for COMMANDLOG
     let stopAt = Math.min(endsAt, reply.pos + limits.loggedReplyBytes - 1);
-    reply.max = reply.pos + room;
+    reply.max = reply.pos + capacity;
     let untilClock = COMMANDS_PER_CLOCK;
     reader.maxBulkBytes = limits.bulkBytes;
     reader.authenticated = open || session.authenticated;
@@ -349,7 +349,7 @@ export class Connection implements Peer, OutputOwner {
     if (end === 0) return;
     thread.counters[COUNTER.netInputBytes] += end;
     let pos = 0;
-    const answer = thread.reply.writeAside(output.hardRoom(), () => {
+    const answer = thread.reply.writeAside(output.hardCapacity(), () => {
       pos = this.runInScript(buf, end, args);
     });
     if (answer === null) return this.closeOverOutput();
@@ -386,7 +386,7 @@ export class Connection implements Peer, OutputOwner {
   private endBatch(start: number, isLate = false): void {
     const { reply, outbox, pushes } = this.thread;
     const made = reply.pos - start;
-    if (reply.isCut || (made > 0 && made > this.output.hardRoom())) {
+    if (reply.isCut || (made > 0 && made > this.output.hardCapacity())) {
       reply.rewind(start);
       this.closeOverOutput();
     }
@@ -459,13 +459,13 @@ export class Connection implements Peer, OutputOwner {
 
   push(bytes: Buffer, start: number, end: number, shard: number): void {
     if (this.closed || this.ending) return;
-    if (end - start > this.output.hardRoom()) this.closeOverOutput();
+    if (end - start > this.output.hardCapacity()) this.closeOverOutput();
     else this.output.pushes.add(bytes, start, end, shard);
   }
 
   pushShared(pushes: SharedPushes, start: number, end: number): void {
     if (this.closed || this.ending) return;
-    if (end - start > this.output.hardRoom()) this.closeOverOutput();
+    if (end - start > this.output.hardCapacity()) this.closeOverOutput();
     else this.output.pushes.addShared(pushes, start, end);
   }
 
@@ -509,8 +509,8 @@ export class Connection implements Peer, OutputOwner {
     return this.output.bytes;
   }
 
-  get outputRoom(): number {
-    return this.output.hardRoom();
+  get outputCapacity(): number {
+    return this.output.hardCapacity();
   }
 
   // ---- pause and resume
@@ -683,7 +683,7 @@ export class Connection implements Peer, OutputOwner {
     if (output.hasMoved()) session.nowMs = Math.max(session.nowMs, nowMs);
     if (timeoutSeconds > 0 && session.mayTimeOut && nowMs - session.nowMs > timeoutSeconds * 1000) return this.close();
     // the settings may have changed
-    if (output.hardRoom() < 0 || output.exceedsSoftLimit(nowMs)) this.closeOverOutput();
+    if (output.hardCapacity() < 0 || output.exceedsSoftLimit(nowMs)) this.closeOverOutput();
     this.noteSizes();
   }
 }

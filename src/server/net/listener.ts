@@ -109,7 +109,7 @@ const ACCEPT_ERRORS_EVERY_MS = 1000;
 function logAcceptErrors(server: net.Server, warn: Warn): void {
   let nextMs = 0;
   server.on('error', (error) => {
-    const now = systemClock.steadyMs();
+    const now = systemClock.uptimeMs();
     if (now < nextMs) return;
     nextMs = now + ACCEPT_ERRORS_EVERY_MS;
     warn(`Error accepting a client connection: ${error.message}`);

@@ -45,7 +45,7 @@ export interface OutputSink {
 export interface HeldOutput {
   bytes: Buffer;
   /** Pairs of shard and journal position that must be durable before the bytes leave. */
-  stamps: number[];
+  positions: number[];
   /** The batch changed data. */
   wrote: boolean;
   /** Where the bytes began in the reply buffer, and which replies acknowledge a change (WrittenReplies). */
@@ -69,7 +69,7 @@ export interface Durability {
   /** The shard has `appendfsync always`. */
   isAlways(shard: number): boolean;
   /** Rings this worker once when durable positions of these shards have moved (rule "register, then check again"). */
-  awaitDurable(stamps: readonly number[]): void;
+  awaitDurable(positions: readonly number[]): void;
   /** Syncs on this thread, if that is fast and no other thread does it. */
   syncHere(): void;
 }
@@ -92,7 +92,7 @@ interface Staged {
   sink: OutputSink;
   start: number;
   end: number;
-  stamps: number[];
+  positions: number[];
   wrote: boolean;
   /** Range of the batch in WrittenReplies. */
   writtenFrom: number;
@@ -100,7 +100,7 @@ interface Staged {
   places: readonly number[];
 }
 
-const NO_STAMPS: number[] = [];
+const NO_POSITIONS: number[] = [];
 const NO_PLACES: readonly number[] = [];
 /** Longer outputs leave at once: copying costs more than a wake-up. */
 const LONG_OUTPUT_BYTES = 32 * 1024;
@@ -164,19 +164,19 @@ export class Outbox {
     const reply = this.reply;
     const wrote = batch.wrote;
     const writtenFrom = batch.written.endBatch();
-    const stamps = batch.touchedCount === 0 ? NO_STAMPS : this.checkTouched(sink);
-    const places = batch.replies === null || stamps === NO_STAMPS ? NO_PLACES : batch.replies.copyPlaces();
+    const positions = batch.touchedCount === 0 ? NO_POSITIONS : this.checkTouched(sink);
+    const places = batch.replies === null || positions === NO_POSITIONS ? NO_PLACES : batch.replies.copyPlaces();
     batch.replies?.endBatch();
     if (reply.pos === start) return pushes?.flush();
     const mayLeave = pushes === null && !this.isOvertaken;
-    const free = mayLeave && this.drainsNeeded === 0 && stamps === NO_STAMPS && sink.heldOutputs.length === 0;
+    const free = mayLeave && this.drainsNeeded === 0 && positions === NO_POSITIONS && sink.heldOutputs.length === 0;
     if (free && this.stagedCount + this.firstCount === 0 && reply.pos - start >= LONG_OUTPUT_BYTES) {
       if (sink.send(reply.buf, start, reply.pos)) reply.rewind(start);
       else reply.takeOver();
       batch.written.clear();
       return;
     }
-    this.stage(sink, start, reply.pos, stamps, wrote, writtenFrom, isLate && sink.owedBytes === 0, places);
+    this.stage(sink, start, reply.pos, positions, wrote, writtenFrom, isLate && sink.owedBytes === 0, places);
     if (free && reply.pos > MAX_STAGED_BYTES) this.sendStaged();
     if (pushes !== null) this.stageInFront(pushes);
   }
@@ -205,14 +205,14 @@ export class Outbox {
       this.sharedAt = reply.pos;
       reply.raw(pushes.buf, 0, pushes.pos);
     }
-    this.stage(sink, this.sharedAt + start, this.sharedAt + end, NO_STAMPS, false, 0, false, NO_PLACES);
+    this.stage(sink, this.sharedAt + start, this.sharedAt + end, NO_POSITIONS, false, 0, false, NO_PLACES);
   }
 
   /** Notes which journals must be drained for the batch, and clears it. Returns the stamps that must be durable. */
   private checkTouched(sink: OutputSink): number[] {
     const { batch } = this;
     this.parts.ctx.refreshRules();
-    let stamps = NO_STAMPS;
+    let positions = NO_POSITIONS;
     let enabled = false;
     let mayWait = false;
     for (let i = 0; i < batch.touchedCount; i++) {
@@ -225,17 +225,17 @@ export class Outbox {
       mayWait = true;
       const position = Math.min(batch.shown[shard], journal.head());
       if (journal.durable() >= position) continue;
-      if (stamps === NO_STAMPS) stamps = [shard, position];
-      else stamps.push(shard, position);
+      if (positions === NO_POSITIONS) positions = [shard, position];
+      else positions.push(shard, position);
     }
-    stamps = this.commitWait.withTickets(stamps);
-    if (stamps !== NO_STAMPS) this.parts.pacing.noteWaiter(sink);
+    positions = this.commitWait.withTickets(positions);
+    if (positions !== NO_POSITIONS) this.parts.pacing.noteWaiter(sink);
     else if (mayWait && !batch.wrote) this.parts.pacing.noteReader(sink);
     batch.clear();
     // recovery cuts a transaction that is not in all files, and with it all records after its parts
     if (enabled && this.journals[0].partsUndrained()) this.needAllDrained();
     if (this.drainsNeeded > 0) this.scheduleFlush();
-    return stamps;
+    return positions;
   }
 
   /** True if what the batch touched in this shard must be durable first. */
@@ -263,7 +263,7 @@ export class Outbox {
     sink: OutputSink,
     start: number,
     end: number,
-    stamps: number[],
+    positions: number[],
     wrote: boolean,
     writtenFrom: number,
     isFirst: boolean,
@@ -273,14 +273,14 @@ export class Outbox {
     const list = isFirst ? this.firsts : this.staged;
     const slot = isFirst ? this.firstCount++ : this.stagedCount++;
     sink.owedBytes += end - start;
-    if (stamps !== NO_STAMPS) this.waitingStaged = true;
-    if (slot === list.length) list.push({ sink, start, end, stamps, wrote, writtenFrom, writtenTo, places });
+    if (positions !== NO_POSITIONS) this.waitingStaged = true;
+    if (slot === list.length) list.push({ sink, start, end, positions, wrote, writtenFrom, writtenTo, places });
     else {
       const staged = list[slot];
       staged.sink = sink;
       staged.start = start;
       staged.end = end;
-      staged.stamps = stamps;
+      staged.positions = positions;
       staged.wrote = wrote;
       staged.writtenFrom = writtenFrom;
       staged.writtenTo = writtenTo;
@@ -326,9 +326,9 @@ export class Outbox {
 
   /** False: this output has to wait, and so have the later ones. */
   private sendCopy(one: Staged): boolean {
-    const { sink, start, end, stamps, wrote } = one;
+    const { sink, start, end, positions, wrote } = one;
     if (start === end) return true;
-    if (sink.heldOutputs.length > 0 || !this.mayLeave(wrote, stamps)) return false;
+    if (sink.heldOutputs.length > 0 || !this.mayLeave(wrote, positions)) return false;
     one.end = start;
     sink.owedBytes -= end - start;
     if (!sink.closed) sink.send(Buffer.from(this.reply.buf.subarray(start, end)), 0, end - start);
@@ -355,12 +355,12 @@ export class Outbox {
     const reply = this.reply;
     let reusable = true;
     for (let i = 0; i < count; i++) {
-      const { sink, start, end, stamps, wrote } = list[i];
+      const { sink, start, end, positions, wrote } = list[i];
       // sent by sendInScript
       if (start === end) continue;
       sink.owedBytes -= end - start;
       if (sink.closed) continue;
-      if (sink.heldOutputs.length > 0 || !this.mayLeave(wrote, stamps)) this.hold(list[i]);
+      if (sink.heldOutputs.length > 0 || !this.mayLeave(wrote, positions)) this.hold(list[i]);
       else if (!sink.send(reply.buf, start, end)) reusable = false;
     }
     return reusable;
@@ -404,9 +404,9 @@ export class Outbox {
    * True if an output may leave unchanged. While the disk is broken, replies of reads leave under every policy; replies of writes leave if
    * the files have all records of all shards (rule "written before the reply").
    */
-  private mayLeave(wrote: boolean, stamps: number[]): boolean {
-    if (!this.durability.diskBroken()) return this.commitWait.areMet(stamps);
-    return !wrote || (this.commitWait.areMet(stamps) && !this.journals.some((journal) => journal.isRefused()));
+  private mayLeave(wrote: boolean, positions: number[]): boolean {
+    if (!this.durability.diskBroken()) return this.commitWait.areMet(positions);
+    return !wrote || (this.commitWait.areMet(positions) && !this.journals.some((journal) => journal.isRefused()));
   }
 
   /** Durability rules demand `always` for some keys, also in shards with another policy. */
@@ -416,16 +416,16 @@ export class Outbox {
 
   // ---- held outputs
 
-  private hold({ sink, start, end, stamps, wrote, writtenFrom, writtenTo, places }: Staged): void {
+  private hold({ sink, start, end, positions, wrote, writtenFrom, writtenTo, places }: Staged): void {
     const bytes = Buffer.from(this.reply.buf.subarray(start, end));
     const written = this.batch.written.between(writtenFrom, writtenTo);
-    sink.heldOutputs.push({ bytes, stamps, wrote, start, written, places });
+    sink.heldOutputs.push({ bytes, positions, wrote, start, written, places });
     sink.owedBytes += end - start;
     this.holders.add(sink);
-    this.durability.awaitDurable(this.isRuled ? stamps : NO_STAMPS);
+    this.durability.awaitDurable(this.isRuled ? positions : NO_POSITIONS);
     // the positions may have moved before the registration (rule "register, then check again")
-    if (this.commitWait.areMet(stamps) || this.durability.diskBroken()) this.scheduleRelease();
-    else if (this.commitWait.areLost(stamps)) this.scheduleRelease();
+    if (this.commitWait.areMet(positions) || this.durability.diskBroken()) this.scheduleRelease();
+    else if (this.commitWait.areLost(positions)) this.scheduleRelease();
   }
 
   private scheduleRelease(): void {
@@ -444,8 +444,10 @@ export class Outbox {
       this.releaseDurable();
     }
     if (this.holders.size === 0) return;
-    const stamps = this.isRuled ? [...this.holders].flatMap(({ heldOutputs }) => heldOutputs[0].stamps) : NO_STAMPS;
-    this.durability.awaitDurable(stamps);
+    const positions = this.isRuled
+      ? [...this.holders].flatMap(({ heldOutputs }) => heldOutputs[0].positions)
+      : NO_POSITIONS;
+    this.durability.awaitDurable(positions);
     this.releaseDurable();
     if (this.durability.diskBroken()) this.answerUnsaved();
     if (this.commitWait.mayLose) this.answerLost(this.commitWait);
@@ -455,10 +457,10 @@ export class Outbox {
   private answerLost(commitWait: CommitWait): void {
     for (const sink of this.holders) {
       for (const output of sink.heldOutputs) {
-        if (!commitWait.areLost(output.stamps)) continue;
+        if (!commitWait.areLost(output.positions)) continue;
         const before = output.bytes.length;
         output.bytes = commitWait.withoutLost(output);
-        output.stamps = NO_STAMPS;
+        output.positions = NO_POSITIONS;
         sink.owedBytes += output.bytes.length - before;
       }
     }
@@ -472,14 +474,14 @@ export class Outbox {
   private answerUnsaved(): void {
     for (const sink of this.holders) {
       for (const output of sink.heldOutputs) {
-        if (sink.closed || this.mayLeave(output.wrote, output.stamps)) continue;
-        if (this.durability.syncFailed() && !this.commitWait.areMet(output.stamps)) {
+        if (sink.closed || this.mayLeave(output.wrote, output.positions)) continue;
+        if (this.durability.syncFailed() && !this.commitWait.areMet(output.positions)) {
           sink.close();
           continue;
         }
         const before = output.bytes.length;
         output.bytes = withErrors(output.bytes, output.start, output.written, this.parts.unsaved);
-        output.stamps = NO_STAMPS;
+        output.positions = NO_POSITIONS;
         output.wrote = false;
         sink.owedBytes += output.bytes.length - before;
       }
@@ -491,7 +493,7 @@ export class Outbox {
     for (const sink of this.holders) {
       const queue = sink.heldOutputs;
       let sent = 0;
-      while (sent < queue.length && (sink.closed || this.mayLeave(queue[sent].wrote, queue[sent].stamps))) {
+      while (sent < queue.length && (sink.closed || this.mayLeave(queue[sent].wrote, queue[sent].positions))) {
         const { bytes } = queue[sent++];
         sink.owedBytes -= bytes.length;
         if (!sink.closed) sink.send(bytes, 0, bytes.length);

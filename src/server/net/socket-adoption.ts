@@ -31,7 +31,7 @@ const LEAD_BYTES = 64 * 1024;
 export class ReadBuffer {
   private static ofThread: ReadBuffer | null = null;
   readonly whole = Buffer.allocUnsafeSlow(LEAD_BYTES + READ_BYTES);
-  readonly room = this.whole.subarray(LEAD_BYTES);
+  readonly capacity = this.whole.subarray(LEAD_BYTES);
 
   static get(): ReadBuffer {
     return (ReadBuffer.ofThread ??= new ReadBuffer());
@@ -111,8 +111,8 @@ export function adoptSocket(
   let sink: ByteSink | null = null;
   let adopted = socket;
   const onRead = host.guard((bytes: number) => sink!.onBytes(readBuffer!.whole, LEAD_BYTES, LEAD_BYTES + bytes), false);
-  if (readBuffer !== null && !isEncrypted(socket)) adopted = wrap(takeHandle(socket), readBuffer.room, onRead);
-  else if (readBuffer === null || !decryptInto(socket, readBuffer.room, onRead)) {
+  if (readBuffer !== null && !isEncrypted(socket)) adopted = wrap(takeHandle(socket), readBuffer.capacity, onRead);
+  else if (readBuffer === null || !decryptInto(socket, readBuffer.capacity, onRead)) {
     socket.allowHalfOpen = true;
     const onData = host.guard((chunk: Buffer) => sink!.onBytes(chunk, 0, chunk.length), false);
     socket.on('data', (chunk: Buffer) => {

@@ -99,10 +99,10 @@ export class TlsHandshakes {
   /** Node.js makes the first step of a handshake in the next tick, so this continues in the one after it. */
   private readonly startSome = (): void => {
     const { queue } = this;
-    const beganMs = this.parts.host.clock.steadyMs();
+    const beganMs = this.parts.host.clock.uptimeMs();
     const startNext = (): void => {
       if (queue.length === 0) return;
-      if (this.parts.host.clock.steadyMs() - beganMs > STARTS_MS) return this.parts.host.soon(this.startSome);
+      if (this.parts.host.clock.uptimeMs() - beganMs > STARTS_MS) return this.parts.host.soon(this.startSome);
       queue.shift()!();
       process.nextTick(startNext);
     };

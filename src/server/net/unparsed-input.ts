@@ -89,13 +89,13 @@ export class UnparsedInput {
   /** Adds buf[start, end). `frameBytes`: as in `keep`. */
   append(buf: Buffer, start: number, end: number, frameBytes: number): void {
     const length = end - start;
-    if (this.buf === null || this.end + length > this.buf.length) this.makeRoom(length, frameBytes);
+    if (this.buf === null || this.end + length > this.buf.length) this.ensureCapacity(length, frameBytes);
     buf.copy(this.buf!, this.end, start, end);
     this.end += length;
   }
 
   /** Reuses the buffer if half of it is used and it is not lasting; else takes one of the frame's length, or of twice the size. */
-  private makeRoom(length: number, frameBytes: number): void {
+  private ensureCapacity(length: number, frameBytes: number): void {
     const { buf, start, end, bytes } = this;
     const old = buf === null ? 0 : buf.length;
     const reuses = buf !== null && bytes <= start && bytes + length <= old && !isLasting(buf);

@@ -9,7 +9,7 @@ import type { SaveTask } from '../threads/background-tasks.ts';
 /** Sleep while a latch is busy. */
 const NAP_MS = 0.2;
 /**
- * The thread sleeps for REST_MS after this much work. Otherwise the system gives it the core for up to 3 ms while a worker waits for one;
+ * The thread sleeps for IDLE_INTERVAL_MS after this much work. Otherwise the system gives it the core for up to 3 ms while a worker waits for one;
  * a lower thread priority does not help. WORK_MS applies if a worker has run a batch within SERVED_MS: under light load p99 is then
  * 1.2 ms during the first snapshot of a process, not 1.6 ms, and the snapshot takes up to two thirds longer.
  */
@@ -18,7 +18,7 @@ const LONG_WORK_MS = 0.25;
 /** During a diskless synchronization the stream piles up for the replicas, so it must end soon. */
 const HURRIED_WORK_MS = 1;
 const SERVED_MS = 5;
-const REST_MS = 0.05;
+const IDLE_INTERVAL_MS = 0.05;
 /** Longest sleep for rdb-key-save-delay before the setting and the request to stop are read again. */
 const DELAY_STEP_MS = 10;
 const MICROS_PER_MS = 1000;
@@ -45,7 +45,7 @@ export class BackgroundPace implements SnapshotPace {
     this.saves = new Float64Array(saves);
   }
 
-  readonly steadyMs = systemClock.steadyMs;
+  readonly uptimeMs = systemClock.uptimeMs;
 
   nap(): void {
     this.sleep(NAP_MS);
@@ -71,16 +71,16 @@ export class BackgroundPace implements SnapshotPace {
     saves[SAVE.keysDone] = this.keysBefore + keys;
     saves[SAVE.keptBytes] = access.snapshotMemory.usedBytes();
     access.admitWrites();
-    const begunMs = this.steadyMs();
+    const begunMs = this.uptimeMs();
     const workedMs = begunMs - this.restedMs;
     const minMs = this.isHurried ? HURRIED_WORK_MS : WORK_MS;
     if (workedMs > minMs && (workedMs > LONG_WORK_MS || this.areClientsServed(begunMs))) {
-      this.sleep(REST_MS);
-      this.restedMs = this.steadyMs();
+      this.sleep(IDLE_INTERVAL_MS);
+      this.restedMs = this.uptimeMs();
     }
     for (;;) {
       if (saves[SAVE.stop] !== 0) throw new SnapshotStopped();
-      const leftMs = saves[SAVE.keyDelayMicros] / MICROS_PER_MS - (this.steadyMs() - begunMs);
+      const leftMs = saves[SAVE.keyDelayMicros] / MICROS_PER_MS - (this.uptimeMs() - begunMs);
       if (leftMs <= 0) return;
       this.sleep(Math.min(leftMs, DELAY_STEP_MS));
     }

@@ -135,7 +135,7 @@ class SaveRun {
         latch: access.latches[shard],
         snapshot: access.snapshots[shard],
         roots: task.roots[shard],
-        deadlines: task.deadlines[shard],
+        expiries: task.expiries[shard],
       });
     }
     output.end();

@@ -9,7 +9,7 @@ import { enumWord } from '../../config/settings-table.ts';
 import type { Log } from '../../engine/stats/log.ts';
 import { systemFiles } from '../../env/files.ts';
 import type { Host } from '../../env/host.ts';
-import { placeOfFields, type StreamPlace } from '../../storage/backlog/stream-place.ts';
+import { placeOfFields, type StreamPosition } from '../../storage/backlog/stream-place.ts';
 import {
   createDataSet,
   type DataSet,
@@ -36,7 +36,7 @@ import { claimDirectory } from './directory-claim.ts';
 import { wantedPolicies } from './journal-switch.ts';
 import { loadRdbFile, replayShards, scanShards } from './load-requests.ts';
 import { type LoadTotals, loadRedisData } from './redis-takeover.ts';
-import { takeSavedPlace } from './saved-place.ts';
+import { takeSavedPosition } from './saved-position.ts';
 import type { Snapshots } from './snapshots.ts';
 
 /** The place of the data set by the current settings. */
@@ -49,7 +49,7 @@ export function placeOf(settings: SettingsStore): Place {
 export class DataDirectory {
   readonly place: Place;
   /** Where the loaded data is in a replication history, if the files tell. */
-  streamPlace: StreamPlace | null = null;
+  streamPosition: StreamPosition | null = null;
   /** The data is in the directory of a Raft group. Older files are not read. */
   skipsFiles = false;
   private readonly settings: SettingsStore;
@@ -153,7 +153,7 @@ export class DataDirectory {
     sweepReplaced(this.place);
     const policies = wantedPolicies(this.settings, memory.shards);
     for (const shard of this.recovered) openJournal(memory, shard.shard, startOf(shard, policies[shard.shard]));
-    this.streamPlace = takeSavedPlace(this.place, memory, this.settings.number('databases'));
+    this.streamPosition = takeSavedPosition(this.place, memory, this.settings.number('databases'));
   }
 
   /** Loads the data set, or the Redis files, or else `dbfilename`. Returns the key counts of RDB files, if it loaded any. */
@@ -172,9 +172,9 @@ export class DataDirectory {
     }
     const path = this.snapshotPath;
     if (this.skipsFiles || !systemFiles.exists(path)) return null;
-    this.streamPlace = placeOfFields(readAuxFields(systemFiles, path), settings.number('databases'));
+    this.streamPosition = placeOfFields(readAuxFields(systemFiles, path), settings.number('databases'));
     // in a history, only a DEL of the master removes a key
-    return loadRdbFile(path, { checksSums, keepsExpired: this.streamPlace !== null }, loaders);
+    return loadRdbFile(path, { checksSums, keepsExpired: this.streamPosition !== null }, loaders);
   }
 
   /** Writes loaded Redis data, if any, as a new data set and opens its journals. Throws like `recover`. */

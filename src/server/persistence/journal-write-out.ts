@@ -14,12 +14,12 @@ const MAX_WAIT_MS = 1000;
 export function writeOutJournals(memory: JournalMemory): boolean {
   const control = new JournalControl(memory);
   const journals = Array.from({ length: memory.shards }, (_, shard) => new Journal(memory, shard, systemFiles));
-  const endMs = systemClock.steadyMs() + MAX_WAIT_MS;
+  const endMs = systemClock.uptimeMs() + MAX_WAIT_MS;
   for (;;) {
     let left = false;
     for (const journal of journals) left = (journal.enabled && journal.undrained() && !journal.drain()) || left;
     if (!left) return true;
-    if (control.state !== 0 || systemClock.steadyMs() > endMs) return false;
+    if (control.state !== 0 || systemClock.uptimeMs() > endMs) return false;
     control.nap();
   }
 }

@@ -53,28 +53,28 @@ export function dumpChanged(ks: Keyspace, writer: RecordSink, before: Durability
 
 function dumpEntry(ks: Keyspace, db: number, h: number, writer: RecordSink): void {
   const { journal } = writer;
-  const deadline = ks.deadlineOf(h);
+  const expiry = ks.expiryOf(h);
   ks.key(h);
   if (ks.typeOf(h) !== TYPE_STRING) {
     const payload = payloadOf(ks, h, false);
-    journal.command(db, deadline < 0 ? 5 : 6);
+    journal.command(db, expiry < 0 ? 5 : 6);
     journal.argText('RESTORE');
     journal.arg(ks.kBuf, ks.kStart, ks.kEnd);
-    journal.argNumber(Math.max(deadline, 0));
+    journal.argNumber(Math.max(expiry, 0));
     journal.arg(payload.buf, 0, payload.pos);
     journal.argText('REPLACE');
-    if (deadline >= 0) journal.argText('ABSTTL');
+    if (expiry >= 0) journal.argText('ABSTTL');
     writer.next();
     return;
   }
   ks.value(h);
-  journal.command(db, deadline < 0 ? 3 : 5);
+  journal.command(db, expiry < 0 ? 3 : 5);
   journal.argText('SET');
   journal.arg(ks.kBuf, ks.kStart, ks.kEnd);
   journal.arg(ks.vBuf, ks.vStart, ks.vEnd);
-  if (deadline >= 0) {
+  if (expiry >= 0) {
     journal.argText('PXAT');
-    journal.argNumber(deadline);
+    journal.argNumber(expiry);
   }
   writer.next();
 }

@@ -39,7 +39,7 @@ export function scanShards(
 /** Replays the journal files of shards, each by one worker. */
 export async function replayShards(shards: readonly ReplayRequest[], loaders: Loaders): Promise<void> {
   const { supervisor, access, log } = loaders;
-  const begunMs = systemClock.steadyMs();
+  const begunMs = systemClock.uptimeMs();
   let commands = 0;
   for (const { shard, files } of shards)
     beginShardLoad(access.headers[shard], systemClock.monotonicMs(), bytesToReplay(files));
@@ -73,7 +73,7 @@ export interface RdbRules {
 export async function loadRdbFile(path: string, rules: RdbRules, loaders: Loaders): Promise<RdbLoaded> {
   const { supervisor, access, log } = loaders;
   const { keepsExpired, checksSums, shards = { first: 0, end: access.spaces.length } } = rules;
-  const begunMs = systemClock.steadyMs();
+  const begunMs = systemClock.uptimeMs();
   const { size } = statSync(path);
   const count = loadingWorkers(access);
   for (let worker = 0; worker < count; worker++)
@@ -120,7 +120,7 @@ export function sumOfLoads(path: string, parts: readonly RdbLoaded[], log: Log):
 export async function loadRecordsFile(request: RecordsRequest, loaders: Loaders): Promise<void> {
   const { supervisor, access, log } = loaders;
   const { path, from } = request;
-  const begunMs = systemClock.steadyMs();
+  const begunMs = systemClock.uptimeMs();
   beginShardLoad(access.headers[0], systemClock.monotonicMs(), statSync(path).size - from);
   const done = supervisor.next(0, 'records-loaded');
   supervisor.send(0, { kind: 'load-records', ...request });
@@ -139,5 +139,5 @@ export async function loadRecordsFile(request: RecordsRequest, loaders: Loaders)
 }
 
 function secondsSince(begunMs: number): string {
-  return ((systemClock.steadyMs() - begunMs) / 1000).toFixed(3);
+  return ((systemClock.uptimeMs() - begunMs) / 1000).toFixed(3);
 }

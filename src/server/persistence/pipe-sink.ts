@@ -30,7 +30,7 @@ export class PipeSink implements RdbSink {
       if (this.pipe.slowest().reader < 0) throw new SnapshotStopped();
       const written = this.pipe.write(bytes, at);
       at += written;
-      if (written > 0) this.ringReaders();
+      if (written > 0) this.wakeReaders();
       else this.waitOrDrop();
     }
     this.bytes += bytes.length;
@@ -39,18 +39,18 @@ export class PipeSink implements RdbSink {
   private waitOrDrop(): void {
     const { pipe, access, target } = this;
     this.pace.whileWaiting();
-    if (!target.dropsSlowReaders || (access.stateBits() & STATE.snapshotFull) === 0) return pipe.awaitRoom(POLL_MS);
+    if (!target.dropsSlowReaders || (access.stateBits() & STATE.snapshotFull) === 0) return pipe.awaitCapacity(POLL_MS);
     const { reader } = pipe.slowest();
     if (reader >= 0) pipe.remove(reader);
-    this.ringReaders();
+    this.wakeReaders();
   }
 
   finish(): void {
     this.pipe.end();
-    this.ringReaders();
+    this.wakeReaders();
   }
 
-  private ringReaders(): void {
-    for (const worker of this.target.workers) this.access.ringWorker(worker);
+  private wakeReaders(): void {
+    for (const worker of this.target.workers) this.access.wakeWorker(worker);
   }
 }

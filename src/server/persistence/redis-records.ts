@@ -17,7 +17,7 @@ import { systemFiles } from '../../env/files.ts';
 import type { Args } from '../../resp/args.ts';
 import { ReplyWriter } from '../../resp/reply-writer.ts';
 import { UnknownDataError } from '../../storage/files/damage.ts';
-import { NoRoomForFileError } from '../../storage/files/rdb-load.ts';
+import { FileTooLargeError } from '../../storage/files/rdb-load.ts';
 import { tooFewDatabases } from '../../storage/files/rdb-walk.ts';
 import { damagedRecords, surveyRecords } from '../../storage/files/record-survey.ts';
 import { TruncatedError } from '../../storage/files/recovery.ts';
@@ -167,7 +167,7 @@ class RecordLoad {
    */
   private fail(offset: number, name: string, error: string, isScript = false): void {
     const { path } = this;
-    if (error.startsWith('OOM ')) throw new NoRoomForFileError(path, offset);
+    if (error.startsWith('OOM ')) throw new FileTooLargeError(path, offset);
     if (OWN_ERRORS.test(error)) throw new UnknownDataError(path, offset, `${name}: ${error}`, ADVICE_FOR_OWN_ERRORS);
     if (!isScript && ERRORS_OF_OLDER_SERVERS.test(error))
       throw new UnknownDataError(path, offset, `${name}: ${error}`, ADVICE_FOR_NEWER_FILES);

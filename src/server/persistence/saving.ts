@@ -113,7 +113,7 @@ export class Saving {
       errorText === null
         ? 0
         : Math.min(Math.max(this.rewriteDelayMs * 2, FIRST_REWRITE_DELAY_MS), MAX_REWRITE_DELAY_MS);
-    this.noRewriteBeforeMs = this.parts.host.clock.steadyMs() + this.rewriteDelayMs;
+    this.noRewriteBeforeMs = this.parts.host.clock.uptimeMs() + this.rewriteDelayMs;
   }
 
   private isJournalOn(): boolean {
@@ -125,7 +125,7 @@ export class Saving {
     const { host, settings, saves, journal } = this.parts;
     const percentage = settings.number('auto-aof-rewrite-percentage');
     if (journal.feedsRounds) return false;
-    if (percentage === 0 || !this.isJournalOn() || host.clock.steadyMs() < this.noRewriteBeforeMs) return false;
+    if (percentage === 0 || !this.isJournalOn() || host.clock.uptimeMs() < this.noRewriteBeforeMs) return false;
     const base = saves[SAVE.baseBytes];
     let bytes = base;
     for (let shard = 0; shard < journal.shards; shard++) bytes += new Journal(journal, shard, systemFiles).fileBytes();

@@ -15,7 +15,7 @@ import { saveInto } from './background-save.ts';
 const ROUNDS = 10;
 const KEYS = 10_000;
 const MEMBERS = 5_000;
-const ROOM_BYTES = 16 * 2 ** 20;
+const CAPACITY_BYTES = 16 * 2 ** 20;
 /** One of 16 keys changes while a snapshot runs, one of 8 has a deadline. */
 const CHANGES_EVERY = 16;
 const EXPIRES_EVERY = 8;
@@ -45,7 +45,13 @@ const NOWHERE: Files = {
 
 /** Runs ten snapshots, or fewer if `ended` is set. Returns their number. */
 export function warmUpSnapshots({ ended }: WarmUpTask): number {
-  const shared = createSharedMemory({ shards: 1, workers: 1, databases: 1, arenaBytes: ROOM_BYTES, hashKey: [1, 2] });
+  const shared = createSharedMemory({
+    shards: 1,
+    workers: 1,
+    databases: 1,
+    arenaBytes: CAPACITY_BYTES,
+    hashKey: [1, 2],
+  });
   const { spaces, snapshots } = new ShardAccess(shared, THREAD, THREAD);
   const [space] = spaces;
   for (let n = 0; n < KEYS; n++) setKey(space, n);
@@ -58,7 +64,7 @@ export function warmUpSnapshots({ ended }: WarmUpTask): number {
       thread: THREAD,
       files: [{ shards: [0], directory: '', workingName: '', finalName: '' }],
       roots: [[space.root(0)]],
-      deadlines: [[space.deadlines.count(0)]],
+      expiries: [[space.expiries.count(0)]],
       saves: createSaveState(0),
       rules: '',
       libraries: [],
@@ -80,8 +86,8 @@ function setKey(space: Keyspace, n: number): void {
   const key = Buffer.from(`key:${n}`, 'latin1');
   const hash = space.hasher.hash(key, 0, key.length);
   const old = space.find(0, hash, key, 0, key.length);
-  const deadline = n % EXPIRES_EVERY === 0 ? FAR_MS : -1;
-  space.setString(0, hash, key, 0, key.length, VALUE, 0, VALUE.length, deadline, old);
+  const expiry = n % EXPIRES_EVERY === 0 ? FAR_MS : -1;
+  space.setString(0, hash, key, 0, key.length, VALUE, 0, VALUE.length, expiry, old);
 }
 
 function addSortedSet(space: Keyspace): void {

@@ -13,7 +13,7 @@ import type { Log } from '../../engine/stats/log.ts';
 import { SAVE } from '../../engine/stats/save-state.ts';
 import type { Host } from '../../env/host.ts';
 import { nextIteration, pause } from '../../env/pauses.ts';
-import { placeFields, type StreamPlace } from '../../storage/backlog/stream-place.ts';
+import { placeFields, type StreamPosition } from '../../storage/backlog/stream-place.ts';
 import type { SavedUsage } from '../../storage/files/snapshot-writer.ts';
 import { KeyUsage, USAGE } from '../../storage/keyspace/key-usage.ts';
 import { DURABILITY_RULES, rulesText } from '../../storage/shard/rules-text.ts';
@@ -55,7 +55,7 @@ export interface SnapshotParts {
   libraries: () => string[];
   aux: () => [string, string][];
   /** Called under all latches. */
-  place: () => StreamPlace | null;
+  place: () => StreamPosition | null;
 }
 
 /** The hidden databases, which a snapshot can show in place of the visible ones, and the libraries that belong to them. */
@@ -67,14 +67,14 @@ export interface HiddenData {
 export interface Cut {
   /** By shard and database. */
   roots: number[][];
-  deadlines: number[][];
+  expiries: number[][];
   changes: number;
   libraries: string[];
   /** Text of the durability rules. */
   rules: string;
   /** Number of keys in all shards. */
   keys: number;
-  place: StreamPlace | null;
+  place: StreamPosition | null;
 }
 
 export class Snapshots {
@@ -176,7 +176,7 @@ export class Snapshots {
     this.parts.saves[SAVE.stop] = 0;
     const { access, shared, changes, libraries } = this.parts;
     if (access.liveBytes() >= LARGE_BYTES) await this.prefaultStores();
-    const cut: Cut = { roots: [], deadlines: [], changes: 0, rules: '', keys: 0, libraries: [], place: null };
+    const cut: Cut = { roots: [], expiries: [], changes: 0, rules: '', keys: 0, libraries: [], place: null };
     const first = hidden === null ? 0 : shared.databases;
     try {
       await this.background.start();
@@ -191,7 +191,7 @@ export class Snapshots {
       if (!agreed) return;
       access.spaces.forEach((space, shard) => {
         cut.roots.push(Array.from({ length: shared.databases }, (_, db) => space.root(first + db)));
-        cut.deadlines.push(Array.from({ length: shared.databases }, (_, db) => space.deadlines.count(first + db)));
+        cut.expiries.push(Array.from({ length: shared.databases }, (_, db) => space.expiries.count(first + db)));
         if (shards?.includes(shard) === false) return;
         for (let db = 0; db < shared.databases; db++) cut.keys += space.count(first + db);
         access.snapshots[shard].begin();
@@ -249,7 +249,7 @@ export class Snapshots {
       thread,
       files,
       roots: cut.roots,
-      deadlines: cut.deadlines,
+      expiries: cut.expiries,
       saves: saves.buffer as SharedArrayBuffer,
       rules: isWhole ? '' : cut.rules,
       libraries: cut.libraries,

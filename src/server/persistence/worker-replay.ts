@@ -14,8 +14,8 @@ import { DataSetError } from '../../storage/files/data-set.ts';
 import { isRdbFile } from '../../storage/files/rdb-file-reader.ts';
 import type { SumShare } from '../../storage/files/rdb-input.ts';
 import {
+  FileTooLargeError,
   type LoadSteps,
-  NoRoomForFileError,
   type RdbLoadParts,
   rdbLoadSteps,
   WAITS,
@@ -102,10 +102,10 @@ export class WorkerLoader {
   }
 
   private readonly slice = (): void => {
-    const nowMs = this.parts.host.clock.steadyMs();
+    const nowMs = this.parts.host.clock.uptimeMs();
     this.delay.beginSlice(nowMs);
     try {
-      while (this.jobs.length > 0 && !this.delay.isDue && this.parts.host.clock.steadyMs() < nowMs + SLICE_MS) {
+      while (this.jobs.length > 0 && !this.delay.isDue && this.parts.host.clock.uptimeMs() < nowMs + SLICE_MS) {
         const step = this.jobs.peekFront()!.next();
         this.isWaiting = step.value === WAITS;
         if (this.isWaiting) return;
@@ -121,7 +121,7 @@ export class WorkerLoader {
       return;
     }
     if (this.jobs.length === 0) return;
-    if (this.delay.isDue) this.parts.host.after(this.delay.beginWait(this.parts.host.clock.steadyMs()), this.slice);
+    if (this.delay.isDue) this.parts.host.after(this.delay.beginWait(this.parts.host.clock.uptimeMs()), this.slice);
     else this.parts.host.soon(this.slice);
   };
 
@@ -227,6 +227,6 @@ export class WorkerLoader {
 /** Is the error caused by the data or the disk, not by a bug? */
 function isDataError(error: unknown): error is Error {
   if (error instanceof DamageError || error instanceof DataSetError) return true;
-  if (error instanceof NoRoomForFileError || error instanceof TruncatedError) return true;
+  if (error instanceof FileTooLargeError || error instanceof TruncatedError) return true;
   return error instanceof Error && 'syscall' in error;
 }

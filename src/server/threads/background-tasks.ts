@@ -35,7 +35,7 @@ export interface SaveTask {
   saves: SharedArrayBuffer;
   /** By shard and database: table root and number of keys with a deadline when the snapshot began. */
   roots: readonly (readonly number[])[];
-  deadlines: readonly (readonly number[])[];
+  expiries: readonly (readonly number[])[];
   /** Durability rules: keys with `none` are left out. '': the file has all keys. */
   rules: string;
   /** Saves how keys were used, as maxmemory-policy has it; null: not. */

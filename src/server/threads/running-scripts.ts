@@ -19,7 +19,7 @@ export class RunningScripts {
   }
 
   /** Has a script run for longer than `afterMs`? 0: never. */
-  isBusy(afterMs: number, steadyMs: number): boolean {
-    return afterMs > 0 && this.store.slowThread(afterMs, steadyMs) !== 0;
+  isBusy(afterMs: number, uptimeMs: number): boolean {
+    return afterMs > 0 && this.store.slowThread(afterMs, uptimeMs) !== 0;
   }
 }

@@ -1,7 +1,7 @@
 /** Starts the workers, exchanges messages with them, and ends the process when any thread dies. Used by the acceptor. */
 import { Worker } from 'node:worker_threads';
 import { threadUrl } from '../../env/thread-url.ts';
-import { stackOf } from './source-places.ts';
+import { stackOf } from './source-locations.ts';
 import type { FromWorker, SocketMessage, ThreadStart, ToWorker } from './thread-messages.ts';
 
 type Kind = FromWorker['kind'];

@@ -6,11 +6,11 @@ const CORES = availableParallelism();
 
 /** Latches know 63 threads, and three of them are not workers. */
 const WORKER_LIMIT = 60;
-const MIN_ROOM = 8;
+const MIN_CAPACITY = 8;
 
 /** The workers for which shared memory has room. Both parameters are the settings at the start. */
 export function maxWorkers(setting: number, workers: number): number {
-  return Math.max(workers, setting || Math.min(Math.max(MIN_ROOM, CORES), WORKER_LIMIT));
+  return Math.max(workers, setting || Math.min(Math.max(MIN_CAPACITY, CORES), WORKER_LIMIT));
 }
 
 export function wantedWorkers(workers: number, max: number): number {

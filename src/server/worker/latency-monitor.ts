@@ -19,9 +19,9 @@ export class LatencyMonitor {
 
   /** Runs and times `run`. */
   time<T>(event: LatencyEvent, run: () => T): T {
-    const beganMs = this.clock.steadyMs();
+    const beganMs = this.clock.uptimeMs();
     const result = run();
-    this.note(event, this.clock.steadyMs() - beganMs);
+    this.note(event, this.clock.uptimeMs() - beganMs);
     return result;
   }
 }

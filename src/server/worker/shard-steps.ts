@@ -33,7 +33,7 @@ export class ShardSteps {
   }
 
   /** Resolves at the next ring of the doorbell, or a moment later. */
-  nextRing(): Promise<void> {
+  nextWake(): Promise<void> {
     return new Promise((resolve) => {
       const wake = (): void => {
         timer.close();
@@ -48,12 +48,12 @@ export class ShardSteps {
   /** Runs `step` under the latch. It must not change keys. */
   async read<T>(shard: number, step: (ks: Keyspace) => T): Promise<T> {
     const { host, access } = this.worker;
-    if (host.clock.steadyMs() >= this.sliceEndMs) {
+    if (host.clock.uptimeMs() >= this.sliceEndMs) {
       await new Promise<void>((resolve) => host.soon(resolve));
-      this.sliceEndMs = host.clock.steadyMs() + SLICE_MS;
+      this.sliceEndMs = host.clock.uptimeMs() + SLICE_MS;
     }
     const latch = access.latches[shard];
-    while (!latch.acquireSpin(SPIN_MICROS) && !latchFor(latch)) await this.nextRing();
+    while (!latch.acquireSpin(SPIN_MICROS) && !latchFor(latch)) await this.nextWake();
     try {
       return step(access.spaces[shard]);
     } finally {
@@ -67,7 +67,7 @@ export class ShardSteps {
    */
   async delete(shard: number, { db, event, waitBits }: Deletion, choose: (ks: Keyspace) => number[]): Promise<number> {
     const { access, executor, dispatcher, durability } = this.worker;
-    for (; ; await this.nextRing()) {
+    for (; ; await this.nextWake()) {
       this.worker.readClock();
       const count = await this.read(shard, (ks) => {
         const isSettling = (access.headers[shard].i32[SHARD.interest] & INTEREST.settling) !== 0;

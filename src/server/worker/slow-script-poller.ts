@@ -67,7 +67,7 @@ export class SlowScriptPoller {
   }
 
   checkOthers(): void {
-    const slow = this.parts.store.slowThread(this.busyAfterMs, this.parts.host.clock.steadyMs());
+    const slow = this.parts.store.slowThread(this.busyAfterMs, this.parts.host.clock.uptimeMs());
     this.otherBits = slow === 0 ? 0 : this.busyBit(slow);
   }
 
@@ -78,7 +78,7 @@ export class SlowScriptPoller {
   /** Called by the running script. */
   private poll(): void {
     const { store, thread, clients, outbox } = this.parts;
-    const now = this.parts.host.clock.steadyMs();
+    const now = this.parts.host.clock.uptimeMs();
     if (now < this.nextPollMs || store.runsForMs(thread, now) < this.busyAfterMs) return;
     this.report(now);
     this.ownBits = this.busyBit(thread);
@@ -87,7 +87,7 @@ export class SlowScriptPoller {
     this.buffer ??= Buffer.allocUnsafeSlow(BUFFER_BYTES);
     clients.serveInScript(this.buffer, this.args);
     this.ownBits = 0;
-    const ended = this.parts.host.clock.steadyMs();
+    const ended = this.parts.host.clock.uptimeMs();
     this.nextPollMs = ended + Math.max(POLL_EVERY_MS, (ended - now) * SHARE_OF_SCRIPT);
   }
 

@@ -24,10 +24,10 @@ export class StuckThreads {
     this.settings = settings;
   }
 
-  check(steadyMs: number): void {
+  check(uptimeMs: number): void {
     const threshold = this.settings.number('busy-reply-threshold');
     this.limitMs = threshold === 0 ? Number.POSITIVE_INFINITY : Math.max(threshold, SHORTEST_MS);
-    this.watch.check(steadyMs);
+    this.watch.check(uptimeMs);
   }
 
   /** The error for PING, or null. Its code is not BUSY, because Sentinel answers that with SCRIPT KILL. */

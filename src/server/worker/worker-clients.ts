@@ -226,7 +226,7 @@ export class WorkerClients {
       connection.close();
       return;
     }
-    server.ringWorker(this.records.workerOf(record));
+    server.wakeWorker(this.records.workerOf(record));
   }
 
   /** Closes all connections when their output has left. */

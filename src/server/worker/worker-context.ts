@@ -25,7 +25,7 @@ export function workerContext(
   waiting: Pick<ServerContext, 'watches' | 'pasts' | 'blocked' | 'users' | 'propagate' | 'usedBytes'>,
 ): ServerContext {
   const { start, access, durability } = worker;
-  const { wallMs, steadyMs, monotonicMs } = worker.host.clock;
+  const { wallMs, uptimeMs, monotonicMs } = worker.host.clock;
   const { identity, shared } = start;
   return {
     placement: null,
@@ -62,7 +62,7 @@ export function workerContext(
     topology: openTopology(start.topology),
     saves: new Float64Array(start.saves),
     scripting: worker.scripting,
-    steadyMs,
+    uptimeMs,
     snapshotMemory: access.snapshotMemory,
     shards: shared.shards.length,
     owners: access.owners,
@@ -86,6 +86,6 @@ export function workerContext(
     clockMicros: worker.host.nowMicros,
     nowMs: wallMs,
     monotonicMs,
-    ringWorker: (other) => access.ringWorker(other),
+    wakeWorker: (other) => access.wakeWorker(other),
   };
 }

@@ -17,7 +17,7 @@ import { TlsStore } from '../net/tls-store.ts';
 import { crashReport } from '../threads/crash-report.ts';
 import { logSink } from '../threads/log-sink.ts';
 import { RunningScripts } from '../threads/running-scripts.ts';
-import { stackOf } from '../threads/source-places.ts';
+import { stackOf } from '../threads/source-locations.ts';
 import type { AcceptorLink, FromWorker, ThreadStart } from '../threads/thread-messages.ts';
 import { loadAclFile, saveAclFile, usersAsSetting } from '../threads/user-settings.ts';
 import { rewriteConfigFile } from './config-file.ts';

@@ -36,13 +36,13 @@ export class WorkerDurability implements Durability {
     return this.control.policy(shard) === POLICY.always;
   }
 
-  awaitDurable(stamps: readonly number[] = []): void {
+  awaitDurable(positions: readonly number[] = []): void {
     // the Raft thread was rung when the journals were drained
     if (this.feedsRounds) return this.control.register(this.thread);
-    for (let i = 0; i < stamps.length; i += 2) this.control.requestSyncOf(stamps[i]);
+    for (let i = 0; i < positions.length; i += 2) this.control.requestSyncOf(positions[i]);
     // a worker that syncs rings the threads that registered before its end; they can run the next sync themselves
     this.control.register(this.thread);
-    if (stamps.length > 0 || !this.groupCommit.isRunning()) this.control.requestSync();
+    if (positions.length > 0 || !this.groupCommit.isRunning()) this.control.requestSync();
   }
 
   syncHere(): void {

@@ -28,7 +28,7 @@ function isIdle({
   dispatcher,
   cleanup,
   clientRecords,
-  localDeadlines,
+  localExpiries,
   featureParts,
 }: WorkerThread): boolean {
   return (
@@ -37,6 +37,6 @@ function isIdle({
     cleanup.isDone &&
     featureParts.every((part) => part.isIdle?.() !== false) &&
     !access.latchPriority.requested() &&
-    localDeadlines.isEmpty
+    localExpiries.isEmpty
   );
 }

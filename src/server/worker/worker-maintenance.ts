@@ -1,7 +1,7 @@
 /** Maintenance of a worker's own shards, and of those whose worker is stuck (rule "stuck workers"). */
 import { ShardMaintenance } from '../../engine/dispatch/shard-maintenance.ts';
 import { FIRST_WORKER } from '../../storage/shard/shared-memory.ts';
-import { REST_MS } from '../threads/periodic-tasks.ts';
+import { IDLE_INTERVAL_MS } from '../threads/periodic-tasks.ts';
 import type { WorkerThread } from './worker-thread.ts';
 
 /** Other workers maintain the shards of a worker whose event loop has not turned for this long. */
@@ -13,7 +13,7 @@ export interface Maintenance {
   /** Runs in a millisecond and then rings the doorbell, for commands that wait until the time of a shard is lowered. */
   hurry(): void;
   /** The interval while the server rests: keys expire as punctually as under load. */
-  restMs(): number;
+  idleMs(): number;
 }
 
 export function shardMaintenance(worker: WorkerThread): Maintenance {
@@ -29,7 +29,7 @@ export function shardMaintenance(worker: WorkerThread): Maintenance {
       process,
       args,
       reply,
-      steadyMs: host.clock.steadyMs,
+      uptimeMs: host.clock.uptimeMs,
     },
     owns: (shard) => ownerOf[shard] === start.worker,
     isAbandoned: (shard) => heartbeats.ageMs(FIRST_WORKER + ownerOf[shard], host.clock.monotonicMs()) > STUCK_MS,
@@ -61,9 +61,9 @@ export function shardMaintenance(worker: WorkerThread): Maintenance {
       worker.doorbell.ring();
     });
   };
-  const restMs = (): number => {
+  const idleMs = (): number => {
     const everyMs = 1000 / worker.settings.number('hz');
-    return Math.max(Math.min(shards.nextDeadline() - host.clock.wallMs(), REST_MS), everyMs);
+    return Math.max(Math.min(shards.nextExpiry() - host.clock.wallMs(), IDLE_INTERVAL_MS), everyMs);
   };
-  return { run, hurry, restMs };
+  return { run, hurry, idleMs };
 }

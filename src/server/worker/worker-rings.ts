@@ -30,7 +30,7 @@ export class RingEnds implements WorkerRings {
     }
   }
 
-  ringSelf(): void {
-    this.access.ringWorker(this.worker);
+  wakeSelf(): void {
+    this.access.wakeWorker(this.worker);
   }
 }

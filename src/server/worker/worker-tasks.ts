@@ -2,7 +2,7 @@
 
 import { COUNTER } from '../../engine/stats/server-counters.ts';
 import { ROUND_MS } from '../net/load-meter.ts';
-import { type PeriodicTask, REST_MS } from '../threads/periodic-tasks.ts';
+import { IDLE_INTERVAL_MS, type PeriodicTask } from '../threads/periodic-tasks.ts';
 import { ANY_WORKER } from '../threads/routing-messages.ts';
 import type { WorkerThread } from './worker-thread.ts';
 
@@ -15,8 +15,8 @@ export function workerTasks(worker: WorkerThread): PeriodicTask[] {
       get everyMs() {
         return 1000 / settings.number('hz');
       },
-      get restMs() {
-        return maintenance.restMs();
+      get idleMs() {
+        return maintenance.idleMs();
       },
       run: maintenance.run,
     },
@@ -24,7 +24,7 @@ export function workerTasks(worker: WorkerThread): PeriodicTask[] {
     {
       name: 'find stuck threads',
       everyMs: 500,
-      run: () => worker.control.stuckThreads.check(worker.host.clock.steadyMs()),
+      run: () => worker.control.stuckThreads.check(worker.host.clock.uptimeMs()),
     },
     { name: 'retry commands that wait for latches', everyMs: 100, run: () => dispatcher.poll() },
     {
@@ -32,10 +32,10 @@ export function workerTasks(worker: WorkerThread): PeriodicTask[] {
       get everyMs() {
         return evictor.isBehind ? 1 : 100;
       },
-      get restMs() {
-        return evictor.isBehind ? 1 : REST_MS;
+      get idleMs() {
+        return evictor.isBehind ? 1 : IDLE_INTERVAL_MS;
       },
-      run: () => evictor.makeRoom(),
+      run: () => evictor.ensureCapacity(),
     },
     {
       name: 'free removed scripts, report libraries that cannot be loaded, measure the memory of both',
@@ -72,7 +72,7 @@ export function workerTasks(worker: WorkerThread): PeriodicTask[] {
       everyMs: 100,
       run: () => {
         pushes.catchUp();
-        pushes.log.ringListeners();
+        pushes.log.wakeListeners();
       },
     },
     {
@@ -83,12 +83,12 @@ export function workerTasks(worker: WorkerThread): PeriodicTask[] {
     {
       name: 'expire the own keys of a writable replica',
       get everyMs() {
-        return worker.localDeadlines.isBehind ? 1 : 100;
+        return worker.localExpiries.isBehind ? 1 : 100;
       },
-      get restMs() {
-        return worker.localDeadlines.isBehind ? 1 : counters[COUNTER.localDeadlines] > 0 ? 100 : REST_MS;
+      get idleMs() {
+        return worker.localExpiries.isBehind ? 1 : counters[COUNTER.localExpiries] > 0 ? 100 : IDLE_INTERVAL_MS;
       },
-      run: () => worker.localDeadlines.sweep(worker.executor.clockMs),
+      run: () => worker.localExpiries.sweep(worker.executor.clockMs),
     },
   ];
 }

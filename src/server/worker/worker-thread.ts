@@ -39,9 +39,9 @@ import { SyncPacing } from '../net/sync-pacing.ts';
 import { TlsHandshakes } from '../net/tls-handshakes.ts';
 import { TlsStore } from '../net/tls-store.ts';
 import { commandsNamedBy } from '../threads/command-names.ts';
+import { endIdleMode, IdleMode } from '../threads/idle-mode.ts';
 import { handleMessage, type MessageHandlers } from '../threads/message-handlers.ts';
 import { runPeriodically } from '../threads/periodic-tasks.ts';
-import { endRest, Rest } from '../threads/rest.ts';
 import type { AcceptorLink, ThreadStart, ToWorker } from '../threads/thread-messages.ts';
 import { LatencyMonitor } from './latency-monitor.ts';
 import { ShardSteps } from './shard-steps.ts';
@@ -90,7 +90,7 @@ export class WorkerThread implements ConnectionThread {
   readonly timing;
   readonly dispatcher;
   readonly evictor: Evictor;
-  readonly localDeadlines;
+  readonly localExpiries;
   readonly maintenance: Maintenance;
   readonly outbox: Outbox;
   readonly clients: WorkerClients;
@@ -119,9 +119,9 @@ export class WorkerThread implements ConnectionThread {
     this.features = features;
     this.host = host;
     this.start = start;
-    const { wallMs, steadyMs, monotonicMs } = host.clock;
-    const engineParts = { version: REDIS_VERSION, steadyMs };
-    this.cleanup = new DeferredCleanup(steadyMs, host.soon);
+    const { wallMs, uptimeMs, monotonicMs } = host.clock;
+    const engineParts = { version: REDIS_VERSION, uptimeMs };
+    this.cleanup = new DeferredCleanup(uptimeMs, host.soon);
     const { shared, worker, thread } = start;
     const access = (this.access = new ShardAccess(shared, thread, start.threads));
     this.doorbell = access.doorbells[thread];
@@ -135,7 +135,7 @@ export class WorkerThread implements ConnectionThread {
       this.latency.note('aof-fsync-always', ms),
     ));
     const users = threadUsers(start.users, commands, settings, access);
-    this.replication = new StreamLog(start.replication, (to) => access.ringWorker(to));
+    this.replication = new StreamLog(start.replication, (to) => access.wakeWorker(to));
     const control = (this.control = new WorkerControl(host, start, port, access, settings, users, this.featureParts));
     this.clientRecords = new ClientRecords(start.clients, worker);
     this.clientMemory = new ClientMemory(this.clientRecords, (record, id) => this.clients.evict(record, id));
@@ -161,12 +161,12 @@ export class WorkerThread implements ConnectionThread {
         stopsWritesAfterFailedSave: () => settings.flag('stop-writes-on-bgsave-error') && settings.text('save') !== '',
       },
       ...{ args: this.args, reply: this.reply, random32: quickRandom32 },
-      ...{ nowMs: wallMs, steadyMs, monotonicMs },
+      ...{ nowMs: wallMs, uptimeMs, monotonicMs },
       scheduleBlocked: timerAt(host, () => {
         this.readClock();
         this.blocked.expire();
       }),
-      awaitJournal: (stamps) => durability.awaitDurable(stamps),
+      awaitJournal: (positions) => durability.awaitDurable(positions),
       awaitShardTime: () => this.maintenance.hurry(),
       fail: (error) => control.die(error),
       noteEviction: (ms) => this.latency.note('eviction-cycle', ms),
@@ -174,7 +174,7 @@ export class WorkerThread implements ConnectionThread {
       running: access.heartbeats.taskWord(thread),
     };
     this.engine = createWorker(this.parts);
-    const { executor, pipeline, blocked, server, timing, dispatcher, evictor, localDeadlines } = this.engine;
+    const { executor, pipeline, blocked, server, timing, dispatcher, evictor, localExpiries } = this.engine;
     this.executor = executor;
     this.pipeline = pipeline;
     this.blocked = blocked;
@@ -182,7 +182,7 @@ export class WorkerThread implements ConnectionThread {
     this.timing = timing;
     this.dispatcher = dispatcher;
     this.evictor = evictor;
-    this.localDeadlines = localDeadlines;
+    this.localExpiries = localExpiries;
     this.maintenance = shardMaintenance(this);
     this.outbox = new Outbox({
       ...{ reply: this.reply, batch: executor.batch, ctx: executor.ctx, journals: durability.journals, durability },
@@ -229,8 +229,8 @@ export class WorkerThread implements ConnectionThread {
       this.slowScripts.handleLater();
       this.onMessage(message);
     });
-    this.doorbell.listen(host.guard(() => this.onRing(), false));
-    const rest = new Rest(host, access, start.thread, this.allCounters);
+    this.doorbell.listen(host.guard(() => this.onWake(), false));
+    const rest = new IdleMode(host, access, start.thread, this.allCounters);
     this.wakeTasks = runPeriodically(
       host,
       [...workerTasks(this), ...this.featureParts.flatMap(({ tasks = [] }) => tasks)],
@@ -238,7 +238,7 @@ export class WorkerThread implements ConnectionThread {
         this.access.mustHoldNothing();
         return this.beat();
       },
-      (steadyMs) => rest.begins(steadyMs),
+      (uptimeMs) => rest.begins(uptimeMs),
     );
     this.scripting.prepareEngine();
     await receiveSockets(start.sockets, this.onMessage);
@@ -257,7 +257,7 @@ export class WorkerThread implements ConnectionThread {
       worker: start.worker,
       workers: start.shared.maxWorkers,
       hashKey: start.shared.hashKey,
-      ringWorker: (worker) => (worker === start.worker ? this.deliverSoon() : access.ringWorker(worker)),
+      wakeWorker: (worker) => (worker === start.worker ? this.deliverSoon() : access.wakeWorker(worker)),
       isOpen: (record, id) => {
         const info = clientRecords.read(record);
         return info?.id === id && (info.flags & CLIENT_FLAG.closing) === 0;
@@ -278,7 +278,7 @@ export class WorkerThread implements ConnectionThread {
   // ---- ConnectionThread
 
   readClock(): number {
-    endRest(this.access);
+    endIdleMode(this.access);
     return this.beat();
   }
 
@@ -328,11 +328,11 @@ export class WorkerThread implements ConnectionThread {
   private readonly deliverNow = (): void => {
     this.deliversSoon = false;
     if (this.pushes.deliver()) this.deliverSoon();
-    this.pushes.log.ringListeners();
+    this.pushes.log.wakeListeners();
   };
 
   /** Another thread has rung: a latch is free, a position is durable, or a ring, the event log or a kill word has news. */
-  private onRing(): boolean {
+  private onWake(): boolean {
     this.beat();
     this.wakeTasks();
     this.outbox.release();
@@ -345,7 +345,7 @@ export class WorkerThread implements ConnectionThread {
     const more = this.dispatcher.poll();
     const undelivered = this.pushes.deliver();
     // a redirected invalidation is a new record in the event log
-    this.pushes.log.ringListeners();
+    this.pushes.log.wakeListeners();
     return more || undelivered;
   }
 }

@@ -18,7 +18,7 @@ import { OwedBytes } from './owed-bytes.ts';
 import { REPLICA_STATE, type ReplicaPlace, ReplicaTable } from './replica-table.ts';
 import { FAILOVER, ID_DIGITS, type ReplicationMemory, StreamWords } from './replication-memory.ts';
 import { type KeptHistory, type StreamMark, StreamMarks } from './stream-marks.ts';
-import type { StreamPlace } from './stream-place.ts';
+import type { StreamPosition } from './stream-place.ts';
 
 /** Beyond this share of the memory, slow replicas lose their place. */
 const KEPT_SHARE = 0.5;
@@ -39,7 +39,7 @@ export class StreamLog extends ChainAppender {
   private readonly words: StreamWords;
   private readonly reader: ChainReader;
   private readonly memory: ReplicationMemory;
-  private readonly ringWorker: (worker: number) => void;
+  private readonly wakeWorker: (worker: number) => void;
   private readonly exports = new Map<object, number>();
   private hasAppended = false;
   /** The chain that this thread's place belongs to. */
@@ -50,7 +50,7 @@ export class StreamLog extends ChainAppender {
   readonly link: LinkState;
   readonly applyError: ApplyError;
 
-  constructor(memory: ReplicationMemory, ringWorker: (worker: number) => void) {
+  constructor(memory: ReplicationMemory, wakeWorker: (worker: number) => void) {
     const words = new StreamWords(memory);
     super(memory.segments, memory, words);
     this.words = words;
@@ -60,7 +60,7 @@ export class StreamLog extends ChainAppender {
     this.reader = new ChainReader(memory.segments, memory, words);
     this.replicas = new ReplicaTable(memory);
     this.marks = new StreamMarks(memory.marks);
-    this.ringWorker = ringWorker;
+    this.wakeWorker = wakeWorker;
   }
 
   /** The setting repl-backlog-size. It is shared, because every thread that appends frees blocks. */
@@ -140,7 +140,7 @@ export class StreamLog extends ChainAppender {
       this.hasAppended = true;
     }
     unlockWord(i32, lock);
-    this.ringFeeders();
+    this.wakeFeeders();
     return position;
   }
 
@@ -171,12 +171,12 @@ export class StreamLog extends ChainAppender {
   }
 
   /** At the end of a batch, without latches: wakes the workers whose replicas wait for what was appended. */
-  ringFeeders(): void {
+  wakeFeeders(): void {
     if (!this.hasAppended) return;
     this.hasAppended = false;
     const { i32, feeders, feedersEnd } = this.words;
     const end = Atomics.load(i32, feedersEnd);
-    for (let worker = 0; worker < end; worker++) if (Atomics.load(i32, feeders + worker) !== 0) this.ringWorker(worker);
+    for (let worker = 0; worker < end; worker++) if (Atomics.load(i32, feeders + worker) !== 0) this.wakeWorker(worker);
   }
 
   // ---- a replica
@@ -216,7 +216,7 @@ export class StreamLog extends ChainAppender {
   }
 
   /** The end of the stream. Null: changes are not recorded, so the data has no place in a history. */
-  place(): StreamPlace | null {
+  place(): StreamPosition | null {
     const { f64, head } = this.words;
     return this.locked(() => (this.isOpen ? { id: this.id, offset: f64[head], db: Math.max(this.database, 0) } : null));
   }
@@ -227,7 +227,7 @@ export class StreamLog extends ChainAppender {
   }
 
   /** Under all latches: the data is that of a snapshot. */
-  adopt(place: StreamPlace): void {
+  adopt(place: StreamPosition): void {
     this.changeHistory(() => {
       const { i32, f64, ids, head, secondOffset, db } = this.words;
       f64[head] = place.offset;
@@ -266,7 +266,7 @@ export class StreamLog extends ChainAppender {
   /** The workers then disconnect the replicas of the old history. */
   private changeHistory(change: () => void): void {
     this.locked(change);
-    this.ringWorkers();
+    this.wakeWorkers();
   }
 
   /** A FAILOVER. */
@@ -358,11 +358,11 @@ export class StreamLog extends ChainAppender {
       move();
       return heldWrites && !this.holdsWrites;
     });
-    if (freesWrites) this.ringWorkers();
+    if (freesWrites) this.wakeWorkers();
   }
 
-  private ringWorkers(): void {
-    for (let worker = 0; worker < this.memory.workers; worker++) this.ringWorker(worker);
+  private wakeWorkers(): void {
+    for (let worker = 0; worker < this.memory.workers; worker++) this.wakeWorker(worker);
   }
 
   /** Position behind the last change. */
@@ -390,7 +390,7 @@ export class StreamLog extends ChainAppender {
   /** A replica has `offset`; `synced` -1: it did not tell what is on its disk. Wakes clients that wait for it. */
   acknowledge(place: number, offset: number, synced: number, nowMs: number): void {
     const { f64, awaited } = this.words;
-    if (this.locked(() => this.replicas.acknowledge(place, offset, synced, nowMs) <= f64[awaited])) this.ringWorkers();
+    if (this.locked(() => this.replicas.acknowledge(place, offset, synced, nowMs) <= f64[awaited])) this.wakeWorkers();
   }
 
   /** A replica shares a snapshot that was cut at `position`. False: the stream behind it is gone. */

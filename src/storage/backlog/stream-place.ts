@@ -1,6 +1,6 @@
 /** The place of a data set in a replication history, as files keep it. */
 
-export interface StreamPlace {
+export interface StreamPosition {
   readonly id: string;
   readonly offset: number;
   /** The stream goes on in this database; -1: it goes on with SELECT. */
@@ -8,7 +8,7 @@ export interface StreamPlace {
 }
 
 /** The aux fields of an RDB file. */
-export function placeFields({ id, offset, db }: StreamPlace): [string, string][] {
+export function placeFields({ id, offset, db }: StreamPosition): [string, string][] {
   return [
     ['repl-stream-db', String(db)],
     ['repl-id', id],
@@ -17,7 +17,7 @@ export function placeFields({ id, offset, db }: StreamPlace): [string, string][]
 }
 
 /** Null: a field is missing or not valid. */
-export function placeOfFields(fields: ReadonlyMap<string, string>, databases: number): StreamPlace | null {
+export function placeOfFields(fields: ReadonlyMap<string, string>, databases: number): StreamPosition | null {
   const [db, id, offset] = ['repl-stream-db', 'repl-id', 'repl-offset'].map((name) => fields.get(name) ?? '');
   if (!/^\w{40}$/.test(id) || !/^\d{1,15}$/.test(offset) || !/^\d+$/.test(db) || Number(db) >= databases) return null;
   return { id, offset: Number(offset), db: Number(db) };

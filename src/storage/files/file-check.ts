@@ -165,12 +165,12 @@ function checkOne(files: Files, path: string, isLast: boolean, validators: Recor
 /** Checks the RDB data at the beginning of a file. Returns where they end. */
 function checkRdb(files: Files, path: string, lines: string[], validator: ValueValidator): number {
   lines.push('RDB data');
-  const { version, keys, deadlines, databases, databasesNeeded, libraries, endOffset } = runToEnd(
+  const { version, keys, expiries, databases, databasesNeeded, libraries, endOffset } = runToEnd(
     surveyRdb(files, path, validator),
   );
   lines.push(
     `version ${version}, ${endOffset} bytes, checksum valid or absent`,
-    `keys: ${keys}, with a deadline: ${deadlines}, databases: ${databases}, function libraries: ${libraries}`,
+    `keys: ${keys}, with a deadline: ${expiries}, databases: ${databases}, function libraries: ${libraries}`,
   );
   noteDatabases(lines, databasesNeeded);
   return endOffset;

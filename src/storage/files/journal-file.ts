@@ -84,7 +84,7 @@ function createFile({ files, directory, sequence, shard, shards, start }: FileOr
 }
 
 /** Memory for writing bases, one at a time. */
-export function baseRoom(): JournalMemory {
+export function baseCapacity(): JournalMemory {
   return createJournalMemory(1, { backlogBytes: 1024 * 1024 });
 }
 
@@ -99,11 +99,11 @@ export class BaseWriter {
   private readonly files: Files;
   private readonly made: NewFile;
 
-  /** `order.start` must be 0, because a base has positions of its own. `room`: see baseRoom. */
-  constructor(order: FileOrder, room: JournalMemory) {
+  /** `order.start` must be 0, because a base has positions of its own. `capacity`: see baseCapacity. */
+  constructor(order: FileOrder, capacity: JournalMemory) {
     this.files = order.files;
     this.made = createFile(order, baseFileName(order.prefix, order.sequence));
-    const memory = { ...room, firstShard: order.shard };
+    const memory = { ...capacity, firstShard: order.shard };
     const { fd, salt, fileBytes } = this.made;
     openJournal(memory, 0, { position: order.start, fd, salt, fileBytes, policy: POLICY.no });
     this.journal = new Journal(memory, 0, order.files);

@@ -6,7 +6,7 @@ import type { HalfSipHash } from '../../../native-free-shm/half-siphash.ts';
 import { acquireAllOrBusy, type Latch, releaseAll } from '../../../native-free-shm/latch.ts';
 import type { Files } from '../../env/files.ts';
 import { skipRdbValue } from '../keyspace/data-type-table.ts';
-import { MAX_EXPIRY_MS, NO_DEADLINE, TYPE_STRING } from '../keyspace/entry.ts';
+import { MAX_EXPIRY_MS, NO_EXPIRY, TYPE_STRING } from '../keyspace/entry.ts';
 import { setUsage } from '../keyspace/key-usage.ts';
 import type { Keyspace } from '../keyspace/keyspace.ts';
 import { RDB_OPCODE, RDB_TYPE } from '../keyspace/rdb-types.ts';
@@ -37,7 +37,7 @@ const SPIN_MICROS = 20;
 /** How many keys without a value are logged by name. */
 const EMPTY_KEYS_NAMED = 20;
 /** Space for an entry, its string value, and growth of the table. */
-const ENTRY_ROOM_BYTES = 1 << 20;
+const ENTRY_CAPACITY_BYTES = 1 << 20;
 
 export interface RdbLoadParts {
   files: Files;
@@ -63,7 +63,7 @@ export interface RdbLoadParts {
 }
 
 /** Memory is too small for the file. */
-export class NoRoomForFileError extends Error {
+export class FileTooLargeError extends Error {
   constructor(path: string, offset: number) {
     super(
       `${path}: the memory is full at byte ${offset}. A shard can take as much as the machine has, at most 64 GiB: use more shards.`,
@@ -93,7 +93,7 @@ export interface RdbLoaded {
 export const WAITS = Symbol('waits');
 export type LoadSteps<Result> = Generator<unknown, Result, void>;
 
-/** Throws DamageError, NoRoomForFileError and system errors. */
+/** Throws DamageError, FileTooLargeError and system errors. */
 export function* rdbLoadSteps(path: string, parts: RdbLoadParts): LoadSteps<RdbLoaded> {
   const reader = new RdbFileReader(parts.files, path, parts.sumShare);
   try {
@@ -206,7 +206,7 @@ class RdbLoad extends RdbWalk {
    * `next` for each, but faster: no call is made for entries of other threads.
    */
   private strings(max: number): number {
-    if (this.deadline !== NO_DEADLINE || this.idleSeconds >= 0 || this.frequency >= 0) return 0;
+    if (this.expiry !== NO_EXPIRY || this.idleSeconds >= 0 || this.frequency >= 0) return 0;
     const { reader, parts, batches, shardOfSlot, plan } = this;
     const { buf, end } = reader;
     if (this.batchBuf !== buf) this.putAll();
@@ -215,9 +215,9 @@ class RdbLoad extends RdbWalk {
     let count = 0;
     for (; count < max && pos + MAX_HEAD_BYTES <= end; count++) {
       let at = pos;
-      let deadline = NO_DEADLINE;
+      let expiry = NO_EXPIRY;
       if (buf[at] === RDB_OPCODE.expireTimeMs) {
-        deadline = Math.min(buf.readInt32LE(at + 5) * TWO_32 + buf.readUInt32LE(at + 1), MAX_EXPIRY_MS);
+        expiry = Math.min(buf.readInt32LE(at + 5) * TWO_32 + buf.readUInt32LE(at + 1), MAX_EXPIRY_MS);
         at += 9;
       }
       if (buf[at++] !== RDB_TYPE.string) break;
@@ -244,9 +244,9 @@ class RdbLoad extends RdbWalk {
       const batch = batches[shard];
       if (batch === null) continue;
       reader.pos = pos;
-      if (deadline !== NO_DEADLINE && deadline <= parts.nowMs) this.expired++;
-      else if (form >= INT_8) this.addNumber(batch, keyStart, keyEnd, at, deadline);
-      else if (batch.add(keyStart, keyEnd, at, pos, deadline)) this.put(batch);
+      if (expiry !== NO_EXPIRY && expiry <= parts.nowMs) this.expired++;
+      else if (form >= INT_8) this.addNumber(batch, keyStart, keyEnd, at, expiry);
+      else if (batch.add(keyStart, keyEnd, at, pos, expiry)) this.put(batch);
     }
     reader.pos = pos;
     this.entries += count;
@@ -255,12 +255,12 @@ class RdbLoad extends RdbWalk {
   }
 
   /** The value is an integer of 1, 2 or 4 bytes between `at` and the reader's position. */
-  private addNumber(batch: StringBatch, keyStart: number, keyEnd: number, at: number, deadline: number): void {
+  private addNumber(batch: StringBatch, keyStart: number, keyEnd: number, at: number, expiry: number): void {
     const { buf, pos } = this.reader;
     const shift = 32 - ((pos - at) << 3);
     let value = buf[at];
     for (let i = 1; at + i < pos; i++) value |= buf[at + i] << (i << 3);
-    if (batch.addNumber(keyStart, keyEnd, (value << shift) >> shift, deadline)) this.put(batch);
+    if (batch.addNumber(keyStart, keyEnd, (value << shift) >> shift, expiry)) this.put(batch);
   }
 
   private put(batch: StringBatch): void {
@@ -279,7 +279,7 @@ class RdbLoad extends RdbWalk {
   private refuse(twice: boolean): never {
     if (twice) throw new DamagedRdbError('a key occurs twice');
     const { path, offset } = this.reader;
-    throw new NoRoomForFileError(path, offset);
+    throw new FileTooLargeError(path, offset);
   }
 
   protected override selected(): void {
@@ -304,7 +304,7 @@ class RdbLoad extends RdbWalk {
     const shard = this.shardOfSlot[slotOf(this.key, 0, length)];
     this.plan.met[shard] = 1;
     this.plan.note(1);
-    const expired = this.deadline !== NO_DEADLINE && this.deadline <= parts.nowMs;
+    const expired = this.expiry !== NO_EXPIRY && this.expiry <= parts.nowMs;
     if (expired && parts.owns(shard)) this.expired++;
     if (!parts.owns(shard) || expired) skipRdbValue(rdbType, reader);
     else this.load(rdbType, shard, length);
@@ -319,14 +319,14 @@ class RdbLoad extends RdbWalk {
     if (reader.isArriving) this.needValue(rdbType);
     this.holds = true;
     const outcome = value.read(rdbType, reader);
-    const room = outcome !== READ.noRoom && ks.reserve(keyBytes + ENTRY_ROOM_BYTES);
+    const capacity = outcome !== READ.outOfMemory && ks.reserve(keyBytes + ENTRY_CAPACITY_BYTES);
     const twice = ks.find(db, hash, key, 0, keyBytes) !== 0;
-    if (outcome === READ.ok && room && !twice) this.link(ks, value, hash, keyBytes);
+    if (outcome === READ.ok && capacity && !twice) this.link(ks, value, hash, keyBytes);
     else value.drop();
     this.holds = false;
     if (outcome === READ.damaged) throw value.damage!;
     if (outcome === READ.empty) return this.noteEmpty(keyBytes);
-    if (twice || !room) this.refuse(twice);
+    if (twice || !capacity) this.refuse(twice);
   }
 
   /** Throws NOT_YET before anything is built from a part of the value. */
@@ -341,12 +341,12 @@ class RdbLoad extends RdbWalk {
   }
 
   private link(ks: Keyspace, value: RdbValueReader, hash: number, keyBytes: number): void {
-    const { reader, key, batchDb: db, deadline } = this;
+    const { reader, key, batchDb: db, expiry } = this;
     ks.clock = this.clock;
     const h =
       value.type === TYPE_STRING
-        ? ks.setString(db, hash, key, 0, keyBytes, reader.sBuf, reader.sStart, reader.sEnd, deadline, 0)
-        : ks.createStructure(db, hash, key, 0, keyBytes, value.type, value.root, value.encoding, deadline, 0);
+        ? ks.setString(db, hash, key, 0, keyBytes, reader.sBuf, reader.sStart, reader.sEnd, expiry, 0)
+        : ks.createStructure(db, hash, key, 0, keyBytes, value.type, value.root, value.encoding, expiry, 0);
     setUsage(ks, h, this.idleSeconds, this.frequency);
     this.keys++;
   }

@@ -48,13 +48,13 @@ export class RdbOutput {
     this.out.stringText(code);
   }
 
-  /** Starts the entries of database `db`. `deadlines`: how many of its `keys` have a deadline. */
-  selectDb(db: number, keys: number, deadlines: number): void {
+  /** Starts the entries of database `db`. `expiries`: how many of its `keys` have a deadline. */
+  selectDb(db: number, keys: number, expiries: number): void {
     this.out.byte(RDB_OPCODE.selectDb);
     this.out.length(db);
     this.out.byte(RDB_OPCODE.resizeDb);
     this.out.length(keys);
-    this.out.length(deadlines);
+    this.out.length(expiries);
   }
 
   flushIfLarge(): void {

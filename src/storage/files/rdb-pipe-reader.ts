@@ -31,19 +31,19 @@ export class RdbPipeReader extends RdbInput {
   override readonly isArriving = true;
   private readonly pipe: BroadcastPipe;
   private readonly reader: number;
-  private readonly madeRoom: () => void;
+  private readonly freedCapacity: () => void;
   /** All bytes of the snapshot have been in the buffer. */
   private hasAll = false;
   private isStarved = false;
   /** The next attempt needs this many bytes in the buffer. */
   private wanted = 0;
 
-  /** `reader`: its number in the pipe. `madeRoom`: wakes the writer. */
-  constructor(pipe: BroadcastPipe, reader: number, share: SumShare, madeRoom: () => void) {
+  /** `reader`: its number in the pipe. `freedCapacity`: wakes the writer. */
+  constructor(pipe: BroadcastPipe, reader: number, share: SumShare, freedCapacity: () => void) {
     super(NAME, Buffer.alloc(BUFFER_BYTES), share);
     this.pipe = pipe;
     this.reader = reader;
-    this.madeRoom = madeRoom;
+    this.freedCapacity = freedCapacity;
   }
 
   override get bytesLeft(): number {
@@ -58,7 +58,7 @@ export class RdbPipeReader extends RdbInput {
   }
 
   override refill(): boolean {
-    if (this.isStarved) this.makeRoom();
+    if (this.isStarved) this.ensureCapacity();
     while (this.end < this.wanted && !this.hasAll) if (!this.receive()) return false;
     return true;
   }
@@ -70,13 +70,13 @@ export class RdbPipeReader extends RdbInput {
     if (bytes === PIPE.ended) this.hasAll = true;
     if (bytes > 0) {
       this.end += bytes;
-      this.madeRoom();
+      this.freedCapacity();
     }
     return bytes !== 0;
   }
 
   /** Each attempt has twice the bytes, so a long entry is parsed only a few times. */
-  private makeRoom(): void {
+  private ensureCapacity(): void {
     const left = this.end - this.pos;
     if (left >= MAX_ENTRY_BYTES) throw new EntryTooLargeError(this.offset);
     this.isStarved = false;

@@ -1,7 +1,7 @@
 /** Reads an RDB file entry by entry and reports its contents, for `skein check`. */
 
 import type { Files } from '../../env/files.ts';
-import { NO_DEADLINE } from '../keyspace/entry.ts';
+import { NO_EXPIRY } from '../keyspace/entry.ts';
 import type { RdbReader } from '../types/rdb-reader.ts';
 import { DamagedRdbError } from '../types/rdb-reader.ts';
 import { RdbFileReader } from './rdb-file-reader.ts';
@@ -12,7 +12,7 @@ const ENTRIES_PER_STEP = 64;
 export interface RdbSurveyed {
   version: number;
   keys: number;
-  deadlines: number;
+  expiries: number;
   libraries: number;
   /** Number of databases with keys, and the setting `databases` that they need. */
   databases: number;
@@ -30,11 +30,11 @@ export function* surveyRdb(files: Files, path: string, validator: ValueValidator
   try {
     const survey = new Survey(reader, validator);
     for (let entries = 1; !survey.next(); entries++) if (entries % ENTRIES_PER_STEP === 0) yield;
-    const { keys, deadlines, libraries } = survey;
+    const { keys, expiries, libraries } = survey;
     const { version, offset } = reader;
     const met = survey.databasesMet;
     const databasesNeeded = Math.max(0, ...met) + 1;
-    return { version, keys, deadlines, libraries, databases: met.size, databasesNeeded, endOffset: offset };
+    return { version, keys, expiries, libraries, databases: met.size, databasesNeeded, endOffset: offset };
   } catch (error) {
     if (error instanceof DamagedRdbError) throw reader.located(error);
     throw error;
@@ -45,7 +45,7 @@ export function* surveyRdb(files: Files, path: string, validator: ValueValidator
 
 class Survey extends RdbWalk {
   keys = 0;
-  deadlines = 0;
+  expiries = 0;
   readonly databasesMet = new Set<number>();
   private readonly validator: ValueValidator;
 
@@ -58,7 +58,7 @@ class Survey extends RdbWalk {
     this.readKey(rdbType);
     this.validator(rdbType, this.reader);
     this.keys++;
-    if (this.deadline !== NO_DEADLINE) this.deadlines++;
+    if (this.expiry !== NO_EXPIRY) this.expiries++;
     this.databasesMet.add(this.db);
   }
 }

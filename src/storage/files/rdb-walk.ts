@@ -1,7 +1,7 @@
 /** Reads the structure of an RDB file. Subclasses handle the entries. */
 
 import { isKnownRdbType } from '../keyspace/data-type-table.ts';
-import { MAX_KEY_BYTES, NO_DEADLINE } from '../keyspace/entry.ts';
+import { MAX_KEY_BYTES, NO_EXPIRY } from '../keyspace/entry.ts';
 import { readRdbLibrary } from '../keyspace/rdb-library.ts';
 import { RDB_OPCODE, rdbTypeOf } from '../keyspace/rdb-types.ts';
 import { ADVICE_FOR_MODULES, moduleName, refuseRdbType, UnknownRdbError } from '../keyspace/rdb-unknown.ts';
@@ -23,7 +23,7 @@ export abstract class RdbWalk {
   protected readonly reader: RdbInput;
   protected db = 0;
   /** Unix ms, for the next entry. */
-  protected deadline = NO_DEADLINE;
+  protected expiry = NO_EXPIRY;
   /** How the next entry was used; -1: the file does not say. */
   protected idleSeconds = -1;
   protected frequency = -1;
@@ -87,10 +87,10 @@ export abstract class RdbWalk {
         this.aux();
         return false;
       case RDB_OPCODE.expireTimeMs:
-        this.deadline = reader.millis();
+        this.expiry = reader.millis();
         return false;
       case RDB_OPCODE.expireTime:
-        this.deadline = reader.seconds() * 1000;
+        this.expiry = reader.seconds() * 1000;
         return false;
       case RDB_OPCODE.freq:
         this.frequency = reader.byte();
@@ -116,7 +116,7 @@ export abstract class RdbWalk {
         throw new UnknownRdbError('a module has attached data to a key', ADVICE_FOR_MODULES);
     }
     this.entry(rdbTypeOf(code, reader.isValkey));
-    this.deadline = NO_DEADLINE;
+    this.expiry = NO_EXPIRY;
     this.idleSeconds = this.frequency = -1;
     return false;
   }

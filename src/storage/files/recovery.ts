@@ -47,7 +47,7 @@ export function recoverShards(place: Place, dataSet: DataSet, options: RecoveryO
 export function filesToReplay(place: Place, dataSet: DataSet): RecoveredShard['files'][] {
   const scans = scanAll(place, dataSet);
   const cut = safeCut(scans);
-  return scans.map((scan, shard) => replayRanges(scan, cutPlace(scan, cut[shard])));
+  return scans.map((scan, shard) => replayRanges(scan, cutPosition(scan, cut[shard])));
 }
 
 function safeCut(scans: readonly ScanResult[]): number[] {
@@ -79,7 +79,7 @@ export function scanOrders(place: Place, { shards }: DataSet): ScanOrder[] {
 /** Like recoverShards, with the results of scans that the caller has done. */
 export function cutShards(place: Place, scans: readonly ScanResult[], options: RecoveryOptions): RecoveredShard[] {
   const cut = safeCut(scans);
-  const places = scans.map((scan) => cutPlace(scan, cut[scan.shard]));
+  const places = scans.map((scan) => cutPosition(scan, cut[scan.shard]));
   scans.forEach((scan, shard) => {
     const bytes = bytesCut(scan, places[shard]);
     if (bytes === 0) return;
@@ -91,13 +91,13 @@ export function cutShards(place: Place, scans: readonly ScanResult[], options: R
 }
 
 /** Where a cut is: after byte `end` of a file whose size is `size`. */
-interface CutPlace {
+interface CutPosition {
   file: number;
   end: number;
   size: number;
 }
 
-function cutPlace(scan: ScanResult, cut: number): CutPlace {
+function cutPosition(scan: ScanResult, cut: number): CutPosition {
   const size = (file: number): number => scan.fileBytes[file];
   if (cut === scan.end) return { file: scan.endFile, end: scan.endOffset, size: size(scan.endFile) };
   const part = scan.parts.find(({ start }) => start === cut);
@@ -107,12 +107,12 @@ function cutPlace(scan: ScanResult, cut: number): CutPlace {
 }
 
 /** Number of bytes in a shard's files after the cut. */
-function bytesCut(scan: ScanResult, { file, end, size }: CutPlace): number {
+function bytesCut(scan: ScanResult, { file, end, size }: CutPosition): number {
   const last = scan.files.length - 1;
   return size - end + (file < last ? scan.fileBytes[last] : 0);
 }
 
-function cutText(scan: ScanResult, { file, end, size }: CutPlace, position: number): string {
+function cutText(scan: ScanResult, { file, end, size }: CutPosition, position: number): string {
   const last = scan.files.length - 1;
   const why: string[] = [];
   if (scan.tornBytes > 0) why.push(`${scan.tornBytes} bytes of it are a torn write`);
@@ -122,7 +122,7 @@ function cutText(scan: ScanResult, { file, end, size }: CutPlace, position: numb
   return `${scan.files[file].path}: cut from ${size} to ${end} bytes, position ${position} (${why.join(', ')})`;
 }
 
-function applyCut(place: Place, scan: ScanResult, shards: number, cut: number, at: CutPlace): RecoveredShard {
+function applyCut(place: Place, scan: ScanResult, shards: number, cut: number, at: CutPosition): RecoveredShard {
   const { files } = place;
   const lastIndex = scan.files.length - 1;
   const fd = files.open(lastFile(scan).path, OPEN.update);
@@ -147,11 +147,11 @@ function applyCut(place: Place, scan: ScanResult, shards: number, cut: number, a
   };
 }
 
-function replayRanges({ files }: ScanResult, at: CutPlace): RecoveredShard['files'] {
+function replayRanges({ files }: ScanResult, at: CutPosition): RecoveredShard['files'] {
   return files.map(({ path }, index) => ({ path, end: replayEnd(index, files.length - 1, at) }));
 }
 
-function replayEnd(index: number, lastIndex: number, at: CutPlace): number {
+function replayEnd(index: number, lastIndex: number, at: CutPosition): number {
   if (index === at.file) return at.end;
   return index === lastIndex ? 0 : Number.POSITIVE_INFINITY;
 }

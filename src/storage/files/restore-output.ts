@@ -81,11 +81,11 @@ export class RestoreOutput implements SnapshotOutput {
     const { payload, frames } = this;
     const reader = new RdbReader(buf, start, end);
     const options = ['REPLACE', 'ABSTTL'];
-    let deadline = 0;
+    let expiry = 0;
     let type = reader.byte();
     for (; ; type = reader.byte()) {
       // for RESTORE, 0 means no deadline
-      if (type === RDB_OPCODE.expireTimeMs) deadline = Math.max(reader.millis(), 1);
+      if (type === RDB_OPCODE.expireTimeMs) expiry = Math.max(reader.millis(), 1);
       else if (type === RDB_OPCODE.idle) options.push('IDLETIME', String(reader.length()));
       else if (type === RDB_OPCODE.freq) options.push('FREQ', String(reader.byte()));
       else break;
@@ -98,7 +98,7 @@ export class RestoreOutput implements SnapshotOutput {
     frames.array(4 + options.length);
     frames.bulkText('RESTORE');
     frames.bulk(reader.sBuf, reader.sStart, reader.sEnd);
-    frames.bulkNumber(deadline);
+    frames.bulkNumber(expiry);
     frames.bulk(payload.buf, 0, payload.pos);
     for (const option of options) frames.bulkText(option);
   }

@@ -10,7 +10,7 @@ import type { CopyOnWriteStore } from '../../../native-free-shm/copy-on-write-st
 import { SnapshotView } from '../../../native-free-shm/copy-on-write-store.ts';
 import type { Latch } from '../../../native-free-shm/latch.ts';
 import { TableWalk } from '../../../native-free-shm/table-walk.ts';
-import { CLOCK_MASK, NO_DEADLINE } from '../keyspace/entry.ts';
+import { CLOCK_MASK, NO_EXPIRY } from '../keyspace/entry.ts';
 import type { Keyspace } from '../keyspace/keyspace.ts';
 import { RDB_OPCODE } from '../keyspace/rdb-types.ts';
 import { RdbValueWriter } from '../keyspace/rdb-value-writer.ts';
@@ -32,7 +32,7 @@ export interface SnapshotShard {
   /** Table root of each database; 0: the database was empty. */
   roots: readonly number[];
   /** Number of keys with a deadline in each database. */
-  deadlines: readonly number[];
+  expiries: readonly number[];
 }
 
 /** A file, or commands (restore-output.ts). */
@@ -42,7 +42,7 @@ export interface SnapshotOutput extends Pick<RdbOutput, 'out' | 'selectDb' | 'fl
 
 /** Decides how fast a snapshot is written. */
 export interface SnapshotPace {
-  steadyMs(): number;
+  uptimeMs(): number;
   /** Sleeps while a latch is busy. */
   nap(): void;
   /** Called between slices, without a latch, with the number of keys written. May sleep. Throws SnapshotStopped to end the snapshot. */
@@ -119,13 +119,13 @@ export class SnapshotWriter {
     walk.start(shard.roots[db]);
     shard.latch.release();
     if (walk.count === 0) return;
-    output.selectDb(db, walk.count, shard.deadlines[db]);
+    output.selectDb(db, walk.count, shard.expiries[db]);
     for (;;) {
       take(shard.latch, pace);
-      const begun = pace.steadyMs();
+      const begun = pace.uptimeMs();
       const outcome = this.slice(pace.isSlow() ? begun : begun + SLICE_MS);
       shard.latch.release();
-      this.longestSliceMs = Math.max(this.longestSliceMs, pace.steadyMs() - begun);
+      this.longestSliceMs = Math.max(this.longestSliceMs, pace.uptimeMs() - begun);
       pace.afterSlice(this.keys);
       if (outcome === SLICE.longString) this.writeLongString();
       output.flushIfLarge();
@@ -158,7 +158,7 @@ export class SnapshotWriter {
         }
       }
       if (left > 0) continue;
-      if (pace.steadyMs() >= endMs) return SLICE.more;
+      if (pace.uptimeMs() >= endMs) return SLICE.more;
       left = ELEMENTS_PER_CLOCK_READ;
     }
   }
@@ -168,9 +168,9 @@ export class SnapshotWriter {
     const { value } = this;
     const { out } = this.output;
     this.output.beginEntry?.();
-    if (value.deadline !== NO_DEADLINE) {
+    if (value.expiry !== NO_EXPIRY) {
       out.byte(RDB_OPCODE.expireTimeMs);
-      out.millis(value.deadline);
+      out.millis(value.expiry);
     }
     if (this.usage !== null) this.writeUsage(this.usage);
     out.byte(value.rdbType());

@@ -20,7 +20,7 @@ const NUMBER_BYTES = 16;
 /** Space for entry headers, rounding and growth of the table. */
 const SLACK_BYTES = 1 << 20;
 
-export const PUT = { ok: 0, twice: 1, noRoom: 2 } as const;
+export const PUT = { ok: 0, twice: 1, outOfMemory: 2 } as const;
 
 export class StringBatch {
   private readonly ks: Keyspace;
@@ -28,7 +28,7 @@ export class StringBatch {
   private readonly words = new Int32Array(ENTRIES * WORDS);
   /** Texts of integer values. */
   private readonly numbers = Buffer.alloc(ENTRIES * NUMBER_BYTES);
-  private readonly deadlines = new Float64Array(ENTRIES);
+  private readonly expiries = new Float64Array(ENTRIES);
   private readonly prefetcher = new Prefetcher(ENTRIES);
   private bytes = 0;
   private count = 0;
@@ -38,26 +38,26 @@ export class StringBatch {
     this.hasher = hasher;
   }
 
-  /** Adds a string. Returns true if the batch is full; then `put` must follow. `deadline`: unix ms or NO_DEADLINE. */
-  add(keyStart: number, keyEnd: number, valueStart: number, valueEnd: number, deadline: number): boolean {
+  /** Adds a string. Returns true if the batch is full; then `put` must follow. `expiry`: unix ms or NO_EXPIRY. */
+  add(keyStart: number, keyEnd: number, valueStart: number, valueEnd: number, expiry: number): boolean {
     const { words, count } = this;
     const at = count * WORDS;
     words[at + KEY_START] = keyStart;
     words[at + KEY_END] = keyEnd;
     words[at + VALUE_START] = valueStart;
     words[at + VALUE_END] = valueEnd;
-    this.deadlines[count] = deadline;
+    this.expiries[count] = expiry;
     this.bytes += keyEnd - keyStart + valueEnd - valueStart;
     this.count = count + 1;
     return this.count === ENTRIES;
   }
 
   /** Like `add`, for an integer value. */
-  addNumber(keyStart: number, keyEnd: number, value: number, deadline: number): boolean {
+  addNumber(keyStart: number, keyEnd: number, value: number, expiry: number): boolean {
     const start = this.count * NUMBER_BYTES;
     const end = writeInteger(this.numbers, start, value);
     // a negative start is an offset in `numbers`
-    return this.add(keyStart, keyEnd, ~start, ~start + end - start, deadline);
+    return this.add(keyStart, keyEnd, ~start, ~start + end - start, expiry);
   }
 
   get size(): number {
@@ -70,7 +70,7 @@ export class StringBatch {
     if (count === 0) return PUT.ok;
     this.lookAhead(db, buf);
     const bytes = this.bytes + SLACK_BYTES + (ks.slots?.growthBytes(count) ?? 0);
-    const outcome = ks.reserve(bytes) ? this.link(db, buf, clock) : PUT.noRoom;
+    const outcome = ks.reserve(bytes) ? this.link(db, buf, clock) : PUT.outOfMemory;
     this.count = 0;
     this.bytes = 0;
     return outcome;
@@ -88,7 +88,7 @@ export class StringBatch {
   }
 
   private link(db: number, buf: Buffer, clock: number): number {
-    const { ks, words, deadlines, numbers, count } = this;
+    const { ks, words, expiries, numbers, count } = this;
     ks.clock = clock;
     for (let i = 0, at = 0; i < count; i++, at += WORDS) {
       const keyStart = words[at + KEY_START];
@@ -100,7 +100,7 @@ export class StringBatch {
       const isNumber = start < 0;
       const from = isNumber ? numbers : buf;
       const valueStart = isNumber ? ~start : start;
-      ks.setString(db, hash, buf, keyStart, keyEnd, from, valueStart, valueStart + bytes, deadlines[i], 0);
+      ks.setString(db, hash, buf, keyStart, keyEnd, from, valueStart, valueStart + bytes, expiries[i], 0);
     }
     return PUT.ok;
   }

@@ -34,7 +34,7 @@ export class Committer {
     this.parts = parts;
     this.i32 = new Int32Array(parts.memory.control);
     this.groupCommit = new GroupCommit(parts);
-    this.nextTickMs = parts.clock.steadyMs() + TICK_MS;
+    this.nextTickMs = parts.clock.uptimeMs() + TICK_MS;
   }
 
   private get state(): number {
@@ -43,7 +43,7 @@ export class Committer {
 
   /** Runs a group commit if one is requested or due. Returns how long the thread may sleep, in ms, unless its doorbell rings. */
   tick(): number {
-    const now = this.parts.clock.steadyMs();
+    const now = this.parts.clock.uptimeMs();
     const wanted = Atomics.exchange(this.i32, GLOBAL.syncWanted, 0) === 1;
     const due = now >= this.nextTickMs;
     if (due) this.nextTickMs = this.nextTickMs + TICK_MS > now ? this.nextTickMs + TICK_MS : now + TICK_MS;
@@ -53,11 +53,11 @@ export class Committer {
       this.nextRetryMs = now + RETRY_MS;
       if (this.retryWrites()) this.groupCommit.run(true, false);
       // waiting clients get their replies even if writes fail
-      else this.groupCommit.ringWaiters();
+      else this.groupCommit.wakeWaiters();
     }
     this.reportChange();
     if (this.state !== 0) return RETRY_MS;
-    return Math.max(0, this.nextTickMs - this.parts.clock.steadyMs());
+    return Math.max(0, this.nextTickMs - this.parts.clock.uptimeMs());
   }
 
   /** Writes, syncs and seals all files. No thread appends any more. False: that failed. */
@@ -66,7 +66,7 @@ export class Committer {
     if (this.state === 0 && this.groupCommit.run(true, true)) this.groupCommit.seal();
     this.reportChange();
     Atomics.store(this.i32, GLOBAL.stop, 2);
-    this.groupCommit.ringLanes();
+    this.groupCommit.wakeLanes();
     return this.state === 0;
   }
 

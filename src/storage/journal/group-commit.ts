@@ -112,8 +112,8 @@ export class GroupCommit {
   }
 
   /** Wakes the lanes, which end if GLOBAL.stop is set. */
-  ringLanes(): void {
-    this.lanes.ringAll();
+  wakeLanes(): void {
+    this.lanes.wakeAll();
   }
 
   private take(): boolean {
@@ -123,8 +123,8 @@ export class GroupCommit {
   private finish(due: boolean, all: boolean): boolean {
     const done = this.roundAlone(due, all);
     Atomics.store(this.i32, GLOBAL.round, 0);
-    if (done) this.ringWaiters();
-    else this.control.ringJournalThread();
+    if (done) this.wakeWaiters();
+    else this.control.wakeJournalThread();
     return done;
   }
 
@@ -199,15 +199,15 @@ export class GroupCommit {
   private sync(shards: readonly number[]): boolean {
     if (shards.length === 0) return true;
     const { clock } = this.parts;
-    const begin = clock.steadyMs();
+    const begin = clock.uptimeMs();
     const failed = this.lanes.sync(shards.map((shard) => this.words[shard].i32[this.words[shard].fd]));
     if (failed >= 0) {
       this.control.reportSyncFailure(shards[failed], this.lanes.errno);
       // threads that register later see the state
-      this.ringWaiters();
+      this.wakeWaiters();
       return false;
     }
-    const took = clock.steadyMs() - begin;
+    const took = clock.uptimeMs() - begin;
     const always = shards.some((shard) => this.words[shard].i32[this.words[shard].policy] === POLICY.always);
     if (always) this.parts.syncedForAlways?.(took);
     this.statistic(SYNC_STATISTIC.syncs, shards.length);
@@ -226,8 +226,8 @@ export class GroupCommit {
   }
 
   /** Wakes the threads that wait for a durable position. They read the positions and the state of the disk again. */
-  ringWaiters(): void {
-    this.control.ringWaiters(this.parts.ring);
+  wakeWaiters(): void {
+    this.control.wakeWaiters(this.parts.ring);
   }
 
   private statistic(word: number, add: number): void {

@@ -75,7 +75,7 @@ export class JournalControl {
   }
 
   /** Rings the threads that have registered, and forgets them. */
-  ringWaiters(ring: (thread: number) => void): void {
+  wakeWaiters(ring: (thread: number) => void): void {
     for (let word = 0; word < 2; word++) {
       let set = Atomics.exchange(this.i32, GLOBAL.waiters + word, 0);
       while (set !== 0) {
@@ -218,7 +218,7 @@ export class JournalControl {
   }
 
   /** Wakes the journal thread, because a write has failed; with Raft, the Raft thread. */
-  ringJournalThread(): void {
+  wakeJournalThread(): void {
     this.bell.ring();
   }
 

@@ -48,7 +48,7 @@ export class Journal extends RecordLog {
   private readonly i32: Int32Array;
   private readonly f64: Float64Array;
   /** Size of the chain. */
-  private readonly roomBytes: number;
+  private readonly freeBytes: number;
   private readonly backlogBytes: number;
   private readonly drainer: JournalDrain;
   private epoch = -1;
@@ -65,7 +65,7 @@ export class Journal extends RecordLog {
     this.words = words;
     this.i32 = words.i32;
     this.f64 = words.f64;
-    this.roomBytes = memory.blocks * memory.blockBytes;
+    this.freeBytes = memory.blocks * memory.blockBytes;
     this.backlogBytes = memory.backlogBytes;
     this.drainer = new JournalDrain(memory, words, shard, files);
   }
@@ -153,7 +153,7 @@ export class Journal extends RecordLog {
   reserve(bytes: number, inTransaction = false): boolean {
     const { i32, words } = this;
     const used = (i32[words.headLow] - i32[words.writtenLow]) >>> 0;
-    return used + bytes + 2 * this.blockBytes <= (inTransaction ? this.roomBytes * TRANSACTION_SHARE : this.roomBytes);
+    return used + bytes + 2 * this.blockBytes <= (inTransaction ? this.freeBytes * TRANSACTION_SHARE : this.freeBytes);
   }
 
   // ---- without the latch -----------------------------------------------------------------------------------------

@@ -60,7 +60,7 @@ export class SyncLanes {
   }
 
   /** Wakes the lanes, which end if GLOBAL.stop is set. */
-  ringAll(): void {
+  wakeAll(): void {
     for (const bell of this.bells) bell.ring();
   }
 

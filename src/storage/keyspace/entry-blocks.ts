@@ -10,21 +10,21 @@ import { copyByView, LastView, MAX_VIEW_COPY } from '../../../native-free-shm/by
 import {
   CLOCK_MASK,
   ENCODING_SHIFT,
-  HAS_DEADLINE,
+  HAS_EXPIRY,
   HEADER_BYTES,
-  HEADER_BYTES_WITH_DEADLINE,
-  KEEP_DEADLINE,
+  HEADER_BYTES_WITH_EXPIRY,
+  KEEP_EXPIRY,
   KEY_BYTES_MASK,
   LARGE,
   MAX_EMBEDDED_BYTES,
-  NO_DEADLINE,
+  NO_EXPIRY,
   RAW,
   TYPE_MASK,
   TYPE_SHIFT,
   TYPE_STRING,
   WORD_CLOCK,
-  WORD_DEADLINE_HIGH,
-  WORD_DEADLINE_LOW,
+  WORD_EXPIRY_HIGH,
+  WORD_EXPIRY_LOW,
   WORD_HASH,
   WORD_META,
   WORD_VALUE,
@@ -83,23 +83,23 @@ export class EntryBlocks {
     const base = (h & OFFSET_MASK) << 4;
     const meta = this.arena.i32[segment][(base >> 2) + WORD_META];
     this.kBuf = this.arena.buf[segment];
-    this.kStart = base + ((meta & HAS_DEADLINE) !== 0 ? HEADER_BYTES_WITH_DEADLINE : HEADER_BYTES);
+    this.kStart = base + ((meta & HAS_EXPIRY) !== 0 ? HEADER_BYTES_WITH_EXPIRY : HEADER_BYTES);
     this.kEnd = this.kStart + (meta & KEY_BYTES_MASK);
   }
 
-  /** The deadline in unix ms, or NO_DEADLINE. */
-  deadlineOf(h: number): number {
+  /** The deadline in unix ms, or NO_EXPIRY. */
+  expiryOf(h: number): number {
     const i32 = this.arena.i32[h >>> 26];
     const w = (h & OFFSET_MASK) << 2;
-    if ((i32[w + WORD_META] & HAS_DEADLINE) === 0) return NO_DEADLINE;
-    return i32[w + WORD_DEADLINE_HIGH] * TWO_32 + (i32[w + WORD_DEADLINE_LOW] >>> 0);
+    if ((i32[w + WORD_META] & HAS_EXPIRY) === 0) return NO_EXPIRY;
+    return i32[w + WORD_EXPIRY_HIGH] * TWO_32 + (i32[w + WORD_EXPIRY_LOW] >>> 0);
   }
 
-  protected writeDeadline(h: number, deadline: number): void {
+  protected writeExpiry(h: number, expiry: number): void {
     const i32 = this.arena.i32[h >>> 26];
     const w = (h & OFFSET_MASK) << 2;
-    i32[w + WORD_DEADLINE_HIGH] = Math.floor(deadline / TWO_32);
-    i32[w + WORD_DEADLINE_LOW] = deadline >>> 0;
+    i32[w + WORD_EXPIRY_HIGH] = Math.floor(expiry / TWO_32);
+    i32[w + WORD_EXPIRY_LOW] = expiry >>> 0;
   }
 
   // ---- usage bits (key-usage.ts). No snapshot and no undo needs the old ones, so there is no willChange.
@@ -159,8 +159,7 @@ export class EntryBlocks {
     const base = (h & OFFSET_MASK) << 4;
     const i32 = arena.i32[segment];
     const meta = i32[(base >> 2) + WORD_META];
-    const at =
-      base + ((meta & HAS_DEADLINE) !== 0 ? HEADER_BYTES_WITH_DEADLINE : HEADER_BYTES) + (meta & KEY_BYTES_MASK);
+    const at = base + ((meta & HAS_EXPIRY) !== 0 ? HEADER_BYTES_WITH_EXPIRY : HEADER_BYTES) + (meta & KEY_BYTES_MASK);
     if ((meta & LARGE) === 0) {
       this.vBuf = arena.buf[segment];
       this.vView = arena.view[segment];
@@ -183,7 +182,7 @@ export class EntryBlocks {
   }
 
   private largeWord(h: number, meta: number): number {
-    const header = (meta & HAS_DEADLINE) !== 0 ? HEADER_BYTES_WITH_DEADLINE : HEADER_BYTES;
+    const header = (meta & HAS_EXPIRY) !== 0 ? HEADER_BYTES_WITH_EXPIRY : HEADER_BYTES;
     return (((h & OFFSET_MASK) << 4) + header + (meta & KEY_BYTES_MASK) + 3) >> 2;
   }
 
@@ -197,13 +196,13 @@ export class EntryBlocks {
     kStart: number,
     kEnd: number,
     length: number,
-    deadline: number,
+    expiry: number,
     raw: boolean,
     given = 0,
   ): number {
     const arena = this.arena;
     const keyBytes = kEnd - kStart;
-    const header = deadline >= 0 ? HEADER_BYTES_WITH_DEADLINE : HEADER_BYTES;
+    const header = expiry >= 0 ? HEADER_BYTES_WITH_EXPIRY : HEADER_BYTES;
     const large = length > MAX_EMBEDDED_BYTES;
     const block = given !== 0 ? given : large ? arena.allocate(length) : 0;
     const h = arena.allocate(large ? ((header + keyBytes + 3) & ~3) + 4 : header + keyBytes + length);
@@ -213,14 +212,10 @@ export class EntryBlocks {
     const w = base >> 2;
     i32[w + WORD_HASH] = hash;
     i32[w + WORD_META] =
-      keyBytes |
-      (TYPE_STRING << TYPE_SHIFT) |
-      (deadline >= 0 ? HAS_DEADLINE : 0) |
-      (raw ? RAW : 0) |
-      (large ? LARGE : 0);
+      keyBytes | (TYPE_STRING << TYPE_SHIFT) | (expiry >= 0 ? HAS_EXPIRY : 0) | (raw ? RAW : 0) | (large ? LARGE : 0);
     i32[w + WORD_VALUE] = length;
     i32[w + WORD_CLOCK] = this.clock & CLOCK_MASK;
-    if (deadline >= 0) this.writeDeadline(h, deadline);
+    if (expiry >= 0) this.writeExpiry(h, expiry);
     this.copyTo(kBuf, kStart, segment, base + header, keyBytes);
     const at = base + header + keyBytes;
     if (large) {
@@ -238,7 +233,7 @@ export class EntryBlocks {
   }
 
   /** Reuses the block of `old` for a string of `length` bytes if it fits; true: the caller writes them to the v registers. */
-  protected overwrite(old: number, deadline: number, length: number, raw: boolean): boolean {
+  protected overwrite(old: number, expiry: number, length: number, raw: boolean): boolean {
     const arena = this.arena;
     const segment = old >>> 26;
     const base = (old & OFFSET_MASK) << 4;
@@ -247,9 +242,8 @@ export class EntryBlocks {
     const meta = i32[w + WORD_META];
     if (((meta >>> TYPE_SHIFT) & TYPE_MASK) !== TYPE_STRING || (meta & LARGE) !== 0 || length > MAX_EMBEDDED_BYTES)
       return false;
-    if (deadline === NO_DEADLINE ? (meta & HAS_DEADLINE) !== 0 : deadline !== KEEP_DEADLINE) return false;
-    const at =
-      base + ((meta & HAS_DEADLINE) !== 0 ? HEADER_BYTES_WITH_DEADLINE : HEADER_BYTES) + (meta & KEY_BYTES_MASK);
+    if (expiry === NO_EXPIRY ? (meta & HAS_EXPIRY) !== 0 : expiry !== KEEP_EXPIRY) return false;
+    const at = base + ((meta & HAS_EXPIRY) !== 0 ? HEADER_BYTES_WITH_EXPIRY : HEADER_BYTES) + (meta & KEY_BYTES_MASK);
     if (i32[w + WORD_VALUE] !== length && !arena.fits(old, at - base + length)) return false;
     arena.willChange(old);
     i32[w + WORD_META] = raw ? meta | RAW : meta & ~RAW;
@@ -271,8 +265,8 @@ export class EntryBlocks {
       arena.willChange(block);
     } else {
       // spare bytes behind a growing string: n APPENDs copy O(n) bytes in all
-      const room = newBytes > oldBytes ? Math.min(newBytes * 2, newBytes + MAX_SPARE_BYTES) : newBytes;
-      const next = arena.allocate(room);
+      const capacity = newBytes > oldBytes ? Math.min(newBytes * 2, newBytes + MAX_SPARE_BYTES) : newBytes;
+      const next = arena.allocate(capacity);
       arena.buf[block >>> 26].copy(
         arena.buf[next >>> 26],
         (next & OFFSET_MASK) << 4,
@@ -317,18 +311,18 @@ export class EntryBlocks {
     type: number,
     root: number,
     encoding: number,
-    deadline: number,
+    expiry: number,
   ): number {
     const keyBytes = kEnd - kStart;
-    const header = deadline >= 0 ? HEADER_BYTES_WITH_DEADLINE : HEADER_BYTES;
+    const header = expiry >= 0 ? HEADER_BYTES_WITH_EXPIRY : HEADER_BYTES;
     const h = this.arena.allocate(header + keyBytes);
     const i32 = this.arena.i32[h >>> 26];
     const w = (h & OFFSET_MASK) << 2;
     i32[w + WORD_HASH] = hash;
-    i32[w + WORD_META] = keyBytes | (type << TYPE_SHIFT) | (deadline >= 0 ? HAS_DEADLINE : 0);
+    i32[w + WORD_META] = keyBytes | (type << TYPE_SHIFT) | (expiry >= 0 ? HAS_EXPIRY : 0);
     i32[w + WORD_VALUE] = root;
     i32[w + WORD_CLOCK] = (this.clock & CLOCK_MASK) | (encoding << ENCODING_SHIFT);
-    if (deadline >= 0) this.writeDeadline(h, deadline);
+    if (expiry >= 0) this.writeExpiry(h, expiry);
     this.copyTo(kBuf, kStart, h >>> 26, (w << 2) + header, keyBytes);
     return h;
   }
@@ -336,12 +330,12 @@ export class EntryBlocks {
   // ---- copies
 
   /** Copies the entry's own block under another key and deadline. Both entries then refer to the same LARGE value or structure. */
-  protected copyEntry(h: number, hash: number, kBuf: Buffer, kStart: number, kEnd: number, deadline: number): number {
+  protected copyEntry(h: number, hash: number, kBuf: Buffer, kStart: number, kEnd: number, expiry: number): number {
     const arena = this.arena;
     const meta = this.meta(h);
     const keyBytes = kEnd - kStart;
-    const from = (meta & HAS_DEADLINE) !== 0 ? HEADER_BYTES_WITH_DEADLINE : HEADER_BYTES;
-    const to = deadline >= 0 ? HEADER_BYTES_WITH_DEADLINE : HEADER_BYTES;
+    const from = (meta & HAS_EXPIRY) !== 0 ? HEADER_BYTES_WITH_EXPIRY : HEADER_BYTES;
+    const to = expiry >= 0 ? HEADER_BYTES_WITH_EXPIRY : HEADER_BYTES;
     const large = this.largeBlock(h);
     const isString = ((meta >>> TYPE_SHIFT) & TYPE_MASK) === TYPE_STRING;
     const embedded = isString && large === 0 ? this.valueBytes(h) : 0;
@@ -351,14 +345,14 @@ export class EntryBlocks {
     const sw = (h & OFFSET_MASK) << 2;
     const tw = (next & OFFSET_MASK) << 2;
     target[tw + WORD_HASH] = hash;
-    target[tw + WORD_META] = (meta & ~(KEY_BYTES_MASK | HAS_DEADLINE)) | keyBytes | (deadline >= 0 ? HAS_DEADLINE : 0);
+    target[tw + WORD_META] = (meta & ~(KEY_BYTES_MASK | HAS_EXPIRY)) | keyBytes | (expiry >= 0 ? HAS_EXPIRY : 0);
     target[tw + WORD_VALUE] = source[sw + WORD_VALUE];
     target[tw + WORD_CLOCK] = source[sw + WORD_CLOCK];
     this.copyTo(kBuf, kStart, next >>> 26, (tw << 2) + to, keyBytes);
     const value = (sw << 2) + from + (meta & KEY_BYTES_MASK);
     this.copyTo(arena.buf[h >>> 26], value, next >>> 26, (tw << 2) + to + keyBytes, embedded);
     if (large !== 0) target[this.largeWord(next, target[tw + WORD_META])] = large;
-    if (deadline >= 0) this.writeDeadline(next, deadline);
+    if (expiry >= 0) this.writeExpiry(next, expiry);
     return next;
   }
 

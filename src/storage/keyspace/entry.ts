@@ -2,22 +2,22 @@
  * The layout of an entry: the arena block of one key. The hash table finds it by its key bytes.
  *
  *   word 0  hash of the key
- *   word 1  bits 0..23 key bytes | 24..27 type | 28 HAS_DEADLINE | 29 RAW | 30 LARGE
+ *   word 1  bits 0..23 key bytes | 24..27 type | 28 HAS_EXPIRY | 29 RAW | 30 LARGE
  *   word 2  string: bytes of the value; other types: handle of the structure
  *   word 3  bits 0..23 usage (key-usage.ts) | 24..31 encoding of a structure
- *   words 4..6 (only with HAS_DEADLINE)  deadline in unix ms, low and high word; position in the deadline heap
+ *   words 4..6 (only with HAS_EXPIRY)  deadline in unix ms, low and high word; position in the deadline heap
  *   the key from byte 16 (28 with a deadline); then the value, unaligned
  *   LARGE: after the key, on the next multiple of 4, the handle of the block with the value
  *
  * Invariant 1: only the thread that holds the shard's latch writes to a block.
- * Invariant 2: the deadline heap has exactly the entries with HAS_DEADLINE, each at the position in its word 6.
+ * Invariant 2: the deadline heap has exactly the entries with HAS_EXPIRY, each at the position in its word 6.
  */
 export const WORD_HASH = 0;
 export const WORD_META = 1;
 export const WORD_VALUE = 2;
 export const WORD_CLOCK = 3;
-export const WORD_DEADLINE_LOW = 4;
-export const WORD_DEADLINE_HIGH = 5;
+export const WORD_EXPIRY_LOW = 4;
+export const WORD_EXPIRY_HIGH = 5;
 export const WORD_HEAP_POSITION = 6;
 
 export const KEY_BYTES_MASK = 0xffffff;
@@ -25,13 +25,13 @@ export const KEY_BYTES_MASK = 0xffffff;
 export const MAX_KEY_BYTES = 0xfffffe;
 export const TYPE_SHIFT = 24;
 export const TYPE_MASK = 15;
-export const HAS_DEADLINE = 1 << 28;
+export const HAS_EXPIRY = 1 << 28;
 /** APPEND, SETRANGE or SETBIT changed the string: OBJECT ENCODING returns raw. */
 export const RAW = 1 << 29;
 export const LARGE = 1 << 30;
 
 export const HEADER_BYTES = 16;
-export const HEADER_BYTES_WITH_DEADLINE = 28;
+export const HEADER_BYTES_WITH_EXPIRY = 28;
 /** Longer string values have a separate block, so that RENAME, EXPIRE and growth do not copy them. */
 export const MAX_EMBEDDED_BYTES = 4096;
 /** Longer copies are made outside the latch where possible (rule "nothing fails under a latch"). */
@@ -49,8 +49,8 @@ export const TYPE_HASH = 4;
 export const TYPE_STREAM = 6;
 
 /** In place of a deadline in unix ms: there is none. */
-export const NO_DEADLINE = -1;
+export const NO_EXPIRY = -1;
 /** The latest expiry time that a key can have, in unix ms. A later one is lowered to it: a double would round it, even beyond 64 bits. */
 export const MAX_EXPIRY_MS = Number.MAX_SAFE_INTEGER;
 /** In place of a deadline: keep that of the overwritten entry. */
-export const KEEP_DEADLINE = -2;
+export const KEEP_EXPIRY = -2;

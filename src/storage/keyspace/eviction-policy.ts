@@ -2,7 +2,7 @@
 import { USAGE } from './key-usage.ts';
 
 /** How a policy chooses a key. */
-export const CHOICE = { none: 0, usage: 1, random: 2, deadline: 3 } as const;
+export const CHOICE = { none: 0, usage: 1, random: 2, expiry: 3 } as const;
 
 export interface EvictionPolicy {
   /** Of CHOICE. */
@@ -19,6 +19,6 @@ export function evictionPolicy(name: string): EvictionPolicy {
   const [which, how = ''] = name.split('-');
   const onlyVolatile = which === 'volatile';
   if (how in USAGES) return { choice: CHOICE.usage, onlyVolatile, usage: USAGES[how] };
-  const choice = how === 'ttl' ? CHOICE.deadline : how === 'random' ? CHOICE.random : CHOICE.none;
+  const choice = how === 'ttl' ? CHOICE.expiry : how === 'random' ? CHOICE.random : CHOICE.none;
   return { choice, onlyVolatile, usage: USAGE.recency };
 }

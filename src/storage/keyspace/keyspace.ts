@@ -6,8 +6,8 @@
  *
  *   root words (Int32), R = rootCount:
  *     R  root of the table of each database
- *     R  root of the heap of its entries with a deadline       database-deadlines.ts
- *     R  root of the heap of its hashes with field deadlines   field-deadlines.ts
+ *     R  root of the heap of its entries with a deadline       database-expiries.ts
+ *     R  root of the heap of its hashes with field deadlines   field-expiries.ts
  *     …  dropped tables                                        dropped-tables.ts
  *     …  dropped values, counters of deferred cleanup          values.ts
  *     R… only in cluster mode: the entries by hash slot        slot-index.ts
@@ -23,16 +23,16 @@ import type { Arena } from '../../../native-free-shm/arena.ts';
 import type { HalfSipHash } from '../../../native-free-shm/half-siphash.ts';
 import { HashTable } from '../../../native-free-shm/hash-table.ts';
 import type { SizeLimits } from '../types/size-limits.ts';
-import { DatabaseDeadlines } from './database-deadlines.ts';
+import { DatabaseExpiries } from './database-expiries.ts';
 import { DROPPED_TABLE_WORDS, DroppedTables, NO_DATABASE } from './dropped-tables.ts';
 import {
-  HAS_DEADLINE,
+  HAS_EXPIRY,
   HEADER_BYTES,
-  HEADER_BYTES_WITH_DEADLINE,
-  KEEP_DEADLINE,
+  HEADER_BYTES_WITH_EXPIRY,
+  KEEP_EXPIRY,
   LARGE,
   MAX_EMBEDDED_BYTES,
-  NO_DEADLINE,
+  NO_EXPIRY,
   TYPE_HASH,
   TYPE_MASK,
   TYPE_SHIFT,
@@ -41,7 +41,7 @@ import {
   WORD_META,
 } from './entry.ts';
 import { EntryBlocks } from './entry-blocks.ts';
-import { FieldDeadlines } from './field-deadlines.ts';
+import { FieldExpiries } from './field-expiries.ts';
 import { ACCOUNTS_BYTES, KeyAccounts, NO_KEY } from './key-accounts.ts';
 import type { KeyUsage } from './key-usage.ts';
 import { SLOT_INDEX_WORDS, SlotIndex } from './slot-index.ts';
@@ -68,8 +68,8 @@ export class Keyspace extends EntryBlocks {
   onNewKey: ((ks: Keyspace, db: number, h: number) => void) | null = null;
   /** The structures of this shard, by type. */
   readonly values: Values;
-  readonly deadlines: DatabaseDeadlines;
-  readonly fieldDeadlines: FieldDeadlines;
+  readonly expiries: DatabaseExpiries;
+  readonly fieldExpiries: FieldExpiries;
   readonly accounts: KeyAccounts;
   /** Null: cluster mode is off. */
   readonly slots: SlotIndex | null;
@@ -89,7 +89,7 @@ export class Keyspace extends EntryBlocks {
     super(arena, usage);
     this.shard = shard;
     this.hasher = hasher;
-    this.table = new HashTable(arena, HEADER_BYTES, HEADER_BYTES_WITH_DEADLINE);
+    this.table = new HashTable(arena, HEADER_BYTES, HEADER_BYTES_WITH_EXPIRY);
     this.roots = new Int32Array(roots);
     const accountsAt = roots.byteLength - ACCOUNTS_BYTES;
     const words = accountsAt / 4 - DROPPED_TABLE_WORDS - DROPPED_WORDS;
@@ -99,8 +99,8 @@ export class Keyspace extends EntryBlocks {
     this.databases = databases;
     this.accounts = new KeyAccounts(arena, new Float64Array(roots, accountsAt));
     this.values = new Values(arena, hasher, limits, this.roots, count * 3 + DROPPED_TABLE_WORDS);
-    this.deadlines = new DatabaseDeadlines(arena, WORD_HEAP_POSITION, this.roots, count);
-    this.fieldDeadlines = new FieldDeadlines(arena, this.values.hashes, this.roots, count * 2);
+    this.expiries = new DatabaseExpiries(arena, WORD_HEAP_POSITION, this.roots, count);
+    this.fieldExpiries = new FieldExpiries(arena, this.values.hashes, this.roots, count * 2);
     this.dropped = new DroppedTables(this.table, this.values, this.roots, count * 3, (db, h) => {
       arena.account = db === NO_DATABASE ? NO_KEY : this.accountOf(db, h);
       this.releaseEntry(h);
@@ -131,7 +131,7 @@ export class Keyspace extends EntryBlocks {
   }
 
   /** Links a new entry in place of `old` (0: none) and frees what `old` held. */
-  private link(db: number, hash: number, h: number, deadline: number, old: number): void {
+  private link(db: number, hash: number, h: number, expiry: number, old: number): void {
     if (old === 0) {
       const { account } = this.arena;
       this.arena.account = NO_KEY;
@@ -143,18 +143,18 @@ export class Keyspace extends EntryBlocks {
       this.table.replace(this.roots[db], hash, old, h);
       if (this.slots !== null) this.slots.replace(db, hash, old, h);
       this.setClock(h, this.clockOf(old));
-      this.forgetDeadline(db, old);
+      this.forgetExpiry(db, old);
       this.releaseEntry(old);
     }
-    if (deadline >= 0) this.deadlines.add(db, deadline, h);
+    if (expiry >= 0) this.expiries.add(db, expiry, h);
   }
 
-  private forgetDeadline(db: number, h: number): void {
+  private forgetExpiry(db: number, h: number): void {
     const i32 = this.arena.i32[h >>> 26];
     const w = (h & OFFSET_MASK) << 2;
     const meta = i32[w + WORD_META];
-    if ((meta & HAS_DEADLINE) !== 0) this.deadlines.remove(db, i32[w + WORD_HEAP_POSITION]);
-    if (((meta >>> TYPE_SHIFT) & TYPE_MASK) === TYPE_HASH) this.fieldDeadlines.detach(db, h);
+    if ((meta & HAS_EXPIRY) !== 0) this.expiries.remove(db, i32[w + WORD_HEAP_POSITION]);
+    if (((meta >>> TYPE_SHIFT) & TYPE_MASK) === TYPE_HASH) this.fieldExpiries.detach(db, h);
   }
 
   /** Frees the entry's blocks. */
@@ -182,14 +182,14 @@ export class Keyspace extends EntryBlocks {
     this.arena.account = NO_KEY;
     this.table.remove(this.roots[db], this.hashOf(h), h);
     if (this.slots !== null) this.slots.remove(db, this.hashOf(h), h);
-    this.forgetDeadline(db, h);
+    this.forgetExpiry(db, h);
   }
 
   // ---- values
 
   /**
-   * Creates or overwrites a string. `old` is the entry that `find` returned for this key, or 0. `deadline`: unix ms, NO_DEADLINE or
-   * KEEP_DEADLINE. The value bytes must not be in this arena. Returns the entry.
+   * Creates or overwrites a string. `old` is the entry that `find` returned for this key, or 0. `expiry`: unix ms, NO_EXPIRY or
+   * KEEP_EXPIRY. The value bytes must not be in this arena. Returns the entry.
    */
   setString(
     db: number,
@@ -200,20 +200,20 @@ export class Keyspace extends EntryBlocks {
     vBuf: Buffer,
     vStart: number,
     vEnd: number,
-    deadline: number,
+    expiry: number,
     old: number,
     raw = false,
   ): number {
     const length = vEnd - vStart;
     this.accounts.charge(db, kBuf, kStart, kEnd);
-    if (old !== 0 && this.overwrite(old, deadline, length, raw)) {
+    if (old !== 0 && this.overwrite(old, expiry, length, raw)) {
       this.fillValue(vBuf, vStart, length);
       return old;
     }
-    if (deadline === KEEP_DEADLINE) deadline = old === 0 ? NO_DEADLINE : this.deadlineOf(old);
-    const h = this.newString(hash, kBuf, kStart, kEnd, length, deadline, raw);
+    if (expiry === KEEP_EXPIRY) expiry = old === 0 ? NO_EXPIRY : this.expiryOf(old);
+    const h = this.newString(hash, kBuf, kStart, kEnd, length, expiry, raw);
     this.fillValue(vBuf, vStart, length);
-    this.link(db, hash, h, deadline, old);
+    this.link(db, hash, h, expiry, old);
     return h;
   }
 
@@ -229,14 +229,14 @@ export class Keyspace extends EntryBlocks {
     kEnd: number,
     block: number,
     length: number,
-    deadline: number,
+    expiry: number,
     old: number,
   ): number {
-    if (deadline === KEEP_DEADLINE) deadline = old === 0 ? NO_DEADLINE : this.deadlineOf(old);
+    if (expiry === KEEP_EXPIRY) expiry = old === 0 ? NO_EXPIRY : this.expiryOf(old);
     this.accounts.charge(db, kBuf, kStart, kEnd);
-    const h = this.newString(hash, kBuf, kStart, kEnd, length, deadline, false, block);
+    const h = this.newString(hash, kBuf, kStart, kEnd, length, expiry, false, block);
     this.arena.adopt(block);
-    this.link(db, hash, h, deadline, old);
+    this.link(db, hash, h, expiry, old);
     return h;
   }
 
@@ -249,7 +249,7 @@ export class Keyspace extends EntryBlocks {
     const large = this.largeBlock(h);
     if (large !== 0 && newBytes > MAX_EMBEDDED_BYTES) {
       this.resizeLarge(h, large, oldBytes, newBytes);
-    } else if (large !== 0 || !this.overwrite(h, KEEP_DEADLINE, newBytes, true)) {
+    } else if (large !== 0 || !this.overwrite(h, KEEP_EXPIRY, newBytes, true)) {
       h = this.moveString(db, hash, h, newBytes);
     }
     this.value(h);
@@ -259,19 +259,19 @@ export class Keyspace extends EntryBlocks {
   }
 
   private moveString(db: number, hash: number, h: number, newBytes: number): number {
-    const deadline = this.deadlineOf(h);
+    const expiry = this.expiryOf(h);
     this.key(h);
-    const next = this.newString(hash, this.kBuf, this.kStart, this.kEnd, newBytes, deadline, true);
+    const next = this.newString(hash, this.kBuf, this.kStart, this.kEnd, newBytes, expiry, true);
     const toBuf = this.vBuf;
     const toStart = this.vStart;
     this.value(h);
     this.vBuf.copy(toBuf, toStart, this.vStart, this.vStart + Math.min(newBytes, this.vEnd - this.vStart));
-    this.link(db, hash, next, deadline, h);
+    this.link(db, hash, next, expiry, h);
     return next;
   }
 
   /**
-   * Makes a structure the value of a key, in place of `old` (0: none), whose value is freed. `deadline`: unix ms or NO_DEADLINE. The
+   * Makes a structure the value of a key, in place of `old` (0: none), whose value is freed. `expiry`: unix ms or NO_EXPIRY. The
    * entry takes over the structure. Returns the entry.
    */
   createStructure(
@@ -283,13 +283,13 @@ export class Keyspace extends EntryBlocks {
     type: number,
     root: number,
     encoding: number,
-    deadline: number,
+    expiry: number,
     old: number,
   ): number {
     this.accounts.charge(db, kBuf, kStart, kEnd);
-    const h = this.newStructure(hash, kBuf, kStart, kEnd, type, root, encoding, deadline);
-    this.link(db, hash, h, deadline, old);
-    if (type === TYPE_HASH) this.fieldDeadlines.attach(db, h);
+    const h = this.newStructure(hash, kBuf, kStart, kEnd, type, root, encoding, expiry);
+    this.link(db, hash, h, expiry, old);
+    if (type === TYPE_HASH) this.fieldExpiries.attach(db, h);
     return h;
   }
 
@@ -297,36 +297,36 @@ export class Keyspace extends EntryBlocks {
 
   /** A number that falls whenever entry `h`, or a field of it, expires. 0: there is no such key at unix ms `ms`. */
   unexpiredParts(h: number, ms: number): number {
-    if (h === 0 || (this.deadlineOf(h) >= 0 && this.deadlineOf(h) <= ms)) return 0;
+    if (h === 0 || (this.expiryOf(h) >= 0 && this.expiryOf(h) <= ms)) return 0;
     if (this.typeOf(h) !== TYPE_HASH) return 1;
     this.values.hashes.open(this.structure(h), this.encodingOf(h), ms);
     return this.values.hashes.liveFields();
   }
 
-  /** Sets (unix ms) or removes (NO_DEADLINE) the deadline. Returns the entry, which moves when its header grows or shrinks. */
-  setDeadline(db: number, h: number, deadline: number): number {
+  /** Sets (unix ms) or removes (NO_EXPIRY) the deadline. Returns the entry, which moves when its header grows or shrinks. */
+  setExpiry(db: number, h: number, expiry: number): number {
     const i32 = this.arena.i32[h >>> 26];
     const w = (h & OFFSET_MASK) << 2;
-    const has = (i32[w + WORD_META] & HAS_DEADLINE) !== 0;
-    if (has && deadline >= 0) {
+    const has = (i32[w + WORD_META] & HAS_EXPIRY) !== 0;
+    if (has && expiry >= 0) {
       this.arena.willChange(h);
-      this.writeDeadline(h, deadline);
-      this.deadlines.update(db, i32[w + WORD_HEAP_POSITION], deadline);
+      this.writeExpiry(h, expiry);
+      this.expiries.update(db, i32[w + WORD_HEAP_POSITION], expiry);
       return h;
     }
-    return has === deadline >= 0 ? h : this.reshape(db, h, deadline);
+    return has === expiry >= 0 ? h : this.reshape(db, h, expiry);
   }
 
   /** Moves an entry to a block whose header has or lacks the deadline words. */
-  private reshape(db: number, h: number, deadline: number): number {
+  private reshape(db: number, h: number, expiry: number): number {
     const hash = this.hashOf(h);
     this.key(h);
-    const next = this.copyEntry(h, hash, this.kBuf, this.kStart, this.kEnd, deadline);
+    const next = this.copyEntry(h, hash, this.kBuf, this.kStart, this.kEnd, expiry);
     this.table.replace(this.roots[db], hash, h, next);
     if (this.slots !== null) this.slots.replace(db, hash, h, next);
-    this.forgetDeadline(db, h);
-    if (deadline >= 0) this.deadlines.add(db, deadline, next);
-    this.fieldDeadlines.attach(db, next);
+    this.forgetExpiry(db, h);
+    if (expiry >= 0) this.expiries.add(db, expiry, next);
+    this.fieldExpiries.attach(db, next);
     this.arena.release(h);
     return next;
   }
@@ -337,18 +337,18 @@ export class Keyspace extends EntryBlocks {
    */
   rename(dbFrom: number, h: number, dbTo: number, newHash: number, kBuf: Buffer, kStart: number, kEnd: number): number {
     const { accounts, arena } = this;
-    const deadline = this.deadlineOf(h);
+    const expiry = this.expiryOf(h);
     const from = this.accountOf(dbFrom, h);
     accounts.charge(dbTo, kBuf, kStart, kEnd);
     const to = arena.account;
     if (from !== to) accounts.move(from, to, this.memoryOf(h, 0) - arena.blockBytes(h));
-    const next = this.copyEntry(h, newHash, kBuf, kStart, kEnd, deadline);
+    const next = this.copyEntry(h, newHash, kBuf, kStart, kEnd, expiry);
     this.unlink(dbFrom, h);
     arena.account = from;
     arena.release(h);
     arena.account = to;
-    this.link(dbTo, newHash, next, deadline, 0);
-    this.fieldDeadlines.attach(dbTo, next);
+    this.link(dbTo, newHash, next, expiry, 0);
+    this.fieldExpiries.attach(dbTo, next);
     return next;
   }
 
@@ -390,8 +390,8 @@ export class Keyspace extends EntryBlocks {
     const root = this.roots[a];
     this.roots[a] = this.roots[b];
     this.roots[b] = root;
-    this.deadlines.swap(a, b);
-    this.fieldDeadlines.swap(a, b);
+    this.expiries.swap(a, b);
+    this.fieldExpiries.swap(a, b);
     this.slots?.swap(a, b);
     if (isCounted) for (const db of [a, b]) this.countKeys(db, 1);
   }
@@ -401,8 +401,8 @@ export class Keyspace extends EntryBlocks {
     const table = this.roots[db];
     if (table === 0) return 0;
     this.arena.account = NO_KEY;
-    this.deadlines.clear(db);
-    this.fieldDeadlines.clear(db);
+    this.expiries.clear(db);
+    this.fieldExpiries.clear(db);
     this.slots?.clear(db);
     this.roots[db] = 0;
     return this.dropped.add(table, db);

@@ -16,50 +16,50 @@ import { ZipWalk } from '../types/ziplist.ts';
 import type { Keyspace } from './keyspace.ts';
 import { RDB_TYPE } from './rdb-types.ts';
 
-const NO_DEADLINE = 0;
-const NO_VALKEY_DEADLINE = -1;
+const NO_EXPIRY = 0;
+const NO_VALKEY_EXPIRY = -1;
 /** Types that are written field by field, not as one string. */
 const TABLES: ReadonlySet<number> = new Set([
   RDB_TYPE.hash,
-  RDB_TYPE.hashWithDeadlines,
-  RDB_TYPE.hashWithPlainDeadlines,
+  RDB_TYPE.hashWithExpiries,
+  RDB_TYPE.hashWithPlainExpiries,
   RDB_TYPE.hashOfValkey,
 ]);
 
 /**
  * Reads a value into `ks.values.hashes`, where it is the open hash then. `keepsForm`: what was a table becomes a table, however
- * small. `room` makes room in the shard, or throws.
+ * small. `capacity` makes room in the shard, or throws.
  */
 export function readRdbHash(
   ks: Keyspace,
   rdbType: number,
   from: RdbReader,
   keepsForm: boolean,
-  room: (bytes: number) => void,
+  capacity: (bytes: number) => void,
 ): void {
   const { hashes } = ks.values;
-  room(0);
+  capacity(0);
   if (TABLES.has(rdbType)) {
-    const earliest = rdbType === RDB_TYPE.hashWithDeadlines ? from.millis() : 1;
+    const earliest = rdbType === RDB_TYPE.hashWithExpiries ? from.millis() : 1;
     const count = from.length();
     hashes.create(keepsForm ? Number.POSITIVE_INFINITY : count, 0, 0, 0);
-    fill(ks, () => readPairs(ks, from, count, rdbType, earliest, room));
+    fill(ks, () => readPairs(ks, from, count, rdbType, earliest, capacity));
     return;
   }
-  if (rdbType === RDB_TYPE.hashListpackWithDeadlines) from.millis();
+  if (rdbType === RDB_TYPE.hashListpackWithExpiries) from.millis();
   from.heldString();
   const { sBuf, sStart, sEnd } = from;
   if (rdbType === RDB_TYPE.hashZipmap || rdbType === RDB_TYPE.hashZiplist) {
     const walk = new ZipWalk(sBuf, sStart, sEnd, rdbType === RDB_TYPE.hashZipmap);
     hashes.create(1, 0, 0, 0);
-    return fill(ks, () => readZip(ks, walk, room));
+    return fill(ks, () => readZip(ks, walk, capacity));
   }
   if (!isSoundCompactList(sBuf, sStart, sEnd)) throw new DamagedRdbError('damaged listpack');
-  room((sEnd - sStart) * 2);
+  capacity((sEnd - sStart) * 2);
   const source = hashes.list.createFrom(sBuf, sStart, sEnd);
   try {
     hashes.create(1, 0, sEnd - sStart, 0);
-    fill(ks, () => readList(ks, source, rdbType !== RDB_TYPE.hashListpack, room));
+    fill(ks, () => readList(ks, source, rdbType !== RDB_TYPE.hashListpack, capacity));
   } finally {
     ks.arena.release(source);
   }
@@ -73,18 +73,18 @@ export function* readHashFields(
   ks: Keyspace,
   rdbType: number,
   from: RdbReader,
-  room: (bytes: number) => void,
+  capacity: (bytes: number) => void,
   made: () => void,
 ): Generator<void> {
   const { hashes } = ks.values;
-  const earliest = rdbType === RDB_TYPE.hashWithDeadlines ? from.millis() : 1;
+  const earliest = rdbType === RDB_TYPE.hashWithExpiries ? from.millis() : 1;
   const count = from.length();
   if (count === 0) throw new EmptyValueError();
-  room(0);
+  capacity(0);
   hashes.create(count, 0, 0, 0);
   for (let left = count; left > 0; left--) {
     try {
-      readPairs(ks, from, 1, rdbType, earliest, room);
+      readPairs(ks, from, 1, rdbType, earliest, capacity);
     } finally {
       made();
     }
@@ -113,7 +113,7 @@ export function readPairs(
   count: number,
   rdbType: number,
   earliest: number,
-  room: (bytes: number) => void,
+  capacity: (bytes: number) => void,
 ): void {
   const isOfValkey = rdbType === RDB_TYPE.hashOfValkey;
   const hasSpans = !isOfValkey && rdbType !== RDB_TYPE.hash;
@@ -122,35 +122,35 @@ export function readPairs(
     from.heldString();
     const { sBuf, sStart, sEnd } = from;
     from.string();
-    add(ks, sBuf, sStart, sEnd, from.sBuf, from.sStart, from.sEnd, room);
-    const deadline = isOfValkey ? Math.min(from.millis(), Number.MAX_SAFE_INTEGER) : earliest + span - 1;
-    if (isOfValkey ? deadline !== NO_VALKEY_DEADLINE : span > 0) addDeadline(ks, sBuf, sStart, sEnd, deadline);
+    add(ks, sBuf, sStart, sEnd, from.sBuf, from.sStart, from.sEnd, capacity);
+    const expiry = isOfValkey ? Math.min(from.millis(), Number.MAX_SAFE_INTEGER) : earliest + span - 1;
+    if (isOfValkey ? expiry !== NO_VALKEY_EXPIRY : span > 0) addExpiry(ks, sBuf, sStart, sEnd, expiry);
   }
 }
 
-function readZip(ks: Keyspace, walk: ZipWalk, room: (bytes: number) => void): void {
+function readZip(ks: Keyspace, walk: ZipWalk, capacity: (bytes: number) => void): void {
   while (walk.next()) {
     const field = Buffer.from(walk.vBuf.subarray(walk.vStart, walk.vEnd));
     if (!walk.next()) throw new DamagedRdbError('a field without a value');
     const value = Buffer.from(walk.vBuf.subarray(walk.vStart, walk.vEnd));
-    add(ks, field, 0, field.length, value, 0, value.length, room);
+    add(ks, field, 0, field.length, value, 0, value.length, capacity);
   }
 }
 
-function readList(ks: Keyspace, source: number, isTimed: boolean, room: (bytes: number) => void): void {
+function readList(ks: Keyspace, source: number, isTimed: boolean, capacity: (bytes: number) => void): void {
   const { list } = ks.values.hashes;
   for (let at = list.first(source); at !== 0; at = list.next(source, at)) {
     const field = elementOf(list, source, at);
     at = list.next(source, at);
     if (at === 0) throw new DamagedRdbError('a field without a value');
     const value = elementOf(list, source, at);
-    add(ks, field, 0, field.length, value, 0, value.length, room);
+    add(ks, field, 0, field.length, value, 0, value.length, capacity);
     if (!isTimed) continue;
     at = list.next(source, at);
     if (at === 0) throw new DamagedRdbError('a field without a deadline');
     list.read(source, at);
     if (!list.isInteger) throw new DamagedRdbError('a deadline is not an integer');
-    if (list.value !== NO_DEADLINE) addDeadline(ks, field, 0, field.length, list.value);
+    if (list.value !== NO_EXPIRY) addExpiry(ks, field, 0, field.length, list.value);
   }
 }
 
@@ -168,18 +168,18 @@ function add(
   vBuf: Buffer,
   vStart: number,
   vEnd: number,
-  room: (bytes: number) => void,
+  capacity: (bytes: number) => void,
 ): void {
   const { hashes } = ks.values;
   const bytes = fEnd - fStart + vEnd - vStart;
   if (fEnd - fStart > MAX_FIELD_BYTES) throw new DamagedRdbError('a field is too long');
-  room(hashes.growthBytes(1, bytes));
+  capacity(hashes.growthBytes(1, bytes));
   if (!hashes.set(fBuf, fStart, fEnd, vBuf, vStart, vEnd)) throw new DamagedRdbError('duplicate field');
 }
 
-function addDeadline(ks: Keyspace, fBuf: Buffer, fStart: number, fEnd: number, deadline: number): void {
+function addExpiry(ks: Keyspace, fBuf: Buffer, fStart: number, fEnd: number, expiry: number): void {
   const { hashes } = ks.values;
-  if (!(deadline > 0) || !Number.isSafeInteger(deadline)) throw new DamagedRdbError('invalid deadline');
+  if (!(expiry > 0) || !Number.isSafeInteger(expiry)) throw new DamagedRdbError('invalid deadline');
   hashes.makeTimed();
-  hashes.setDeadline(hashes.locate(fBuf, fStart, fEnd), deadline);
+  hashes.setExpiry(hashes.locate(fBuf, fStart, fEnd), expiry);
 }

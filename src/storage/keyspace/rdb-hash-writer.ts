@@ -5,15 +5,15 @@ import type { RdbWriter } from '../types/rdb-writer.ts';
 
 const TWO_32 = 4294967296;
 const FIELD_BYTES_MASK = 0xffffff;
-const HAS_DEADLINE = 1 << 28;
+const HAS_EXPIRY = 1 << 28;
 const LARGE = 1 << 30;
 const FIELD_AT = 12;
 const TIMED_FIELD_AT = 24;
 const WORD_META = 1;
 const WORD_VALUE = 2;
-const WORD_DEADLINE_LOW = 3;
-const WORD_DEADLINE_HIGH = 4;
-/** Word of a root block: the heap of its fields. Words of a heap: deadline-heap.ts. */
+const WORD_EXPIRY_LOW = 3;
+const WORD_EXPIRY_HIGH = 4;
+/** Word of a root block: the heap of its fields. Words of a heap: expiry-heap.ts. */
 const ROOT_HEAP = 1;
 const HEAP_DIRECTORY = 1;
 const HEAP_DIRECTORY_PAGES = 2;
@@ -44,7 +44,7 @@ export class RdbHashWriter {
       table = blocks.i32[blocks.byte >> 2];
     }
     if (this.isTimed) {
-      this.earliest = this.firstDeadline(blocks.i32[(blocks.byte >> 2) + ROOT_HEAP]);
+      this.earliest = this.firstExpiry(blocks.i32[(blocks.byte >> 2) + ROOT_HEAP]);
       out.millis(this.earliest);
     }
     this.table.start(table);
@@ -52,7 +52,7 @@ export class RdbHashWriter {
   }
 
   /** The earliest deadline of a heap: the first number of its first page. */
-  private firstDeadline(heap: number): number {
+  private firstExpiry(heap: number): number {
     const { blocks } = this;
     blocks.open(heap);
     const w = blocks.byte >> 2;
@@ -79,11 +79,11 @@ export class RdbHashWriter {
     const { i32 } = blocks;
     const w = blocks.byte >> 2;
     const meta = i32[w + WORD_META];
-    const has = (meta & HAS_DEADLINE) !== 0;
+    const has = (meta & HAS_EXPIRY) !== 0;
     const valueBytes = i32[w + WORD_VALUE];
     if (this.isTimed) {
-      const deadline = has ? i32[w + WORD_DEADLINE_HIGH] * TWO_32 + (i32[w + WORD_DEADLINE_LOW] >>> 0) : 0;
-      out.length(has ? deadline - this.earliest + 1 : 0);
+      const expiry = has ? i32[w + WORD_EXPIRY_HIGH] * TWO_32 + (i32[w + WORD_EXPIRY_LOW] >>> 0) : 0;
+      out.length(has ? expiry - this.earliest + 1 : 0);
     }
     const start = blocks.byte + (has ? TIMED_FIELD_AT : FIELD_AT);
     let value = start + (meta & FIELD_BYTES_MASK);

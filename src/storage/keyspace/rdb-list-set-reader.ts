@@ -16,7 +16,7 @@ const PLAIN_NODE = 1;
 const PACKED_NODE = 2;
 
 /** Makes room in the shard, or throws. */
-type Room = (bytes: number) => void;
+type Reserve = (bytes: number) => void;
 
 /** Number of elements of a collection, which must not be empty. */
 export function countOf(from: RdbReader): number {
@@ -26,23 +26,23 @@ export function countOf(from: RdbReader): number {
 }
 
 /** Root and encoding are in the registers of `lists` then. */
-export function readRdbList(ks: Keyspace, rdbType: number, from: RdbReader, room: Room, made: () => void): void {
+export function readRdbList(ks: Keyspace, rdbType: number, from: RdbReader, capacity: Reserve, made: () => void): void {
   const { lists } = ks.values;
-  room(0);
+  capacity(0);
   lists.open(lists.quick.create(), LIST_ENCODING.quick);
   made();
   switch (rdbType) {
     case RDB_TYPE.list:
-      for (let left = countOf(from); left > 0; left--) pushString(ks, from, room);
+      for (let left = countOf(from); left > 0; left--) pushString(ks, from, capacity);
       break;
     case RDB_TYPE.listZiplist:
-      pushZiplist(ks, from, room);
+      pushZiplist(ks, from, capacity);
       break;
     case RDB_TYPE.listQuicklist:
-      for (let left = countOf(from); left > 0; left--) pushZiplist(ks, from, room);
+      for (let left = countOf(from); left > 0; left--) pushZiplist(ks, from, capacity);
       break;
     case RDB_TYPE.listQuicklist2:
-      for (let left = countOf(from); left > 0; left--) readNode(ks, from, room);
+      for (let left = countOf(from); left > 0; left--) readNode(ks, from, capacity);
       break;
   }
   if (lists.length() === 0) throw new EmptyValueError();
@@ -50,43 +50,43 @@ export function readRdbList(ks: Keyspace, rdbType: number, from: RdbReader, room
 }
 
 /** As readRdbList, for RDB_TYPE.listQuicklist2. Yields after each node; other lists may be opened then. */
-export function* readListNodes(ks: Keyspace, from: RdbReader, room: Room, made: () => void): Generator<void> {
+export function* readListNodes(ks: Keyspace, from: RdbReader, capacity: Reserve, made: () => void): Generator<void> {
   const { lists } = ks.values;
-  room(0);
+  capacity(0);
   const root = lists.quick.create();
   lists.open(root, LIST_ENCODING.quick);
   made();
   for (let left = countOf(from); left > 0; left--) {
-    readNode(ks, from, room);
+    readNode(ks, from, capacity);
     yield;
     lists.open(root, LIST_ENCODING.quick);
   }
   if (lists.length() === 0) throw new EmptyValueError();
-  room(0);
+  capacity(0);
   lists.settleLoaded();
   made();
 }
 
-function pushString(ks: Keyspace, from: RdbReader, room: Room): void {
+function pushString(ks: Keyspace, from: RdbReader, capacity: Reserve): void {
   const { lists } = ks.values;
   from.string();
-  room(from.sEnd - from.sStart);
+  capacity(from.sEnd - from.sStart);
   lists.push(false, from.sBuf, from.sStart, from.sEnd);
 }
 
-function pushZiplist(ks: Keyspace, from: RdbReader, room: Room): void {
+function pushZiplist(ks: Keyspace, from: RdbReader, capacity: Reserve): void {
   const { lists } = ks.values;
   from.heldString();
-  room((from.sEnd - from.sStart) * 4);
+  capacity((from.sEnd - from.sStart) * 4);
   const walk = new ZipWalk(from.sBuf, from.sStart, from.sEnd, false);
   while (walk.next()) lists.push(false, walk.vBuf, walk.vStart, walk.vEnd);
 }
 
-function readNode(ks: Keyspace, from: RdbReader, room: Room): void {
+function readNode(ks: Keyspace, from: RdbReader, capacity: Reserve): void {
   const { lists } = ks.values;
   const kind = from.length();
   if (kind === PLAIN_NODE) {
-    pushString(ks, from, room);
+    pushString(ks, from, capacity);
     // only long elements have a node of their own
     if (from.sStart === from.sEnd) throw new DamagedRdbError('empty list node');
     return;
@@ -95,7 +95,7 @@ function readNode(ks: Keyspace, from: RdbReader, room: Room): void {
   from.string();
   const { sBuf, sStart, sEnd } = from;
   if (!isSoundCompactList(sBuf, sStart, sEnd)) throw new DamagedRdbError('damaged listpack');
-  room(sEnd - sStart);
+  capacity(sEnd - sStart);
   // old servers have written empty nodes
   if (!new CompactWalk().beginsWithOne(sBuf, sStart)) return;
   lists.quick.appendNode(lists.root, sBuf, sStart, sEnd);
@@ -107,17 +107,17 @@ export function readRdbSet(
   rdbType: number,
   from: RdbReader,
   keepsForm: boolean,
-  room: Room,
+  capacity: Reserve,
   made: () => void,
 ): void {
   const { sets } = ks.values;
-  room(0);
+  capacity(0);
   if (rdbType === RDB_TYPE.set) {
     const count = countOf(from);
     for (let i = 0; i < count; i++) {
       from.string();
       const { sBuf, sStart, sEnd } = from;
-      room((sEnd - sStart) * 2);
+      capacity((sEnd - sStart) * 2);
       if (i === 0 && keepsForm && count > ks.values.limits.setMaxListpackEntries) sets.createIn(SET_ENCODING.table);
       else if (i === 0) sets.create(sBuf, sStart, sEnd, count);
       if (i === 0) made();
@@ -127,18 +127,18 @@ export function readRdbSet(
   }
   from.heldString();
   const { sBuf, sStart, sEnd } = from;
-  room((sEnd - sStart) * 4);
+  capacity((sEnd - sStart) * 4);
   if (rdbType === RDB_TYPE.setIntset) readIntSet(ks, sBuf, sStart, sEnd, made);
   else readListpack(ks, sBuf, sStart, sEnd, made);
 }
 
 /** As readRdbSet, for RDB_TYPE.set. Yields after each member; other sets may be used then. */
-export function* readSetMembers(ks: Keyspace, from: RdbReader, room: Room, made: () => void): Generator<void> {
+export function* readSetMembers(ks: Keyspace, from: RdbReader, capacity: Reserve, made: () => void): Generator<void> {
   const { sets } = ks.values;
   const count = countOf(from);
   for (let i = 0; i < count; i++) {
     from.string();
-    room((from.sEnd - from.sStart) * 2);
+    capacity((from.sEnd - from.sStart) * 2);
     if (i === 0) sets.create(from.sBuf, from.sStart, from.sEnd, count);
     made();
     addMember(ks, from.sBuf, from.sStart, from.sEnd, made);

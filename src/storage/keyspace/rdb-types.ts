@@ -39,11 +39,11 @@ export const RDB_TYPE = {
   setListpack: 20,
   streamListpacks3: 21,
   /** With deadlines of fields, from release candidates of Redis 7.4. */
-  hashWithPlainDeadlines: 22,
-  hashListpackWithPlainDeadlines: 23,
+  hashWithPlainExpiries: 22,
+  hashListpackWithPlainExpiries: 23,
   /** From Redis 7.4 and later. */
-  hashWithDeadlines: 24,
-  hashListpackWithDeadlines: 25,
+  hashWithExpiries: 24,
+  hashListpackWithExpiries: 25,
   /** From Redis 8.6: with ids of idempotent producers. */
   streamListpacks4: 26,
   /** From Redis 8.8: with nacked entries as well. */

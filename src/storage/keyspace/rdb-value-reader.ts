@@ -14,9 +14,9 @@ import { RDB_TYPE } from './rdb-types.ts';
 const ELEMENT_SLACK_BYTES = 512 * 1024;
 
 /** Outcomes of `read`. */
-export const READ = { ok: 0, damaged: 1, noRoom: 2, empty: 3 } as const;
+export const READ = { ok: 0, damaged: 1, outOfMemory: 2, empty: 3 } as const;
 
-class NoRoomError extends Error {}
+class OutOfMemoryError extends Error {}
 
 export class RdbValueReader implements ValueSink {
   /** Registers of `read`: the type; root and encoding of a structure. A string is sBuf[sStart, sEnd) of the RdbReader. */
@@ -77,7 +77,7 @@ export class RdbValueReader implements ValueSink {
   private openBlock(bytes: number): Buffer {
     const { arena } = this.ks;
     this.block = arena.allocatePrivate(bytes);
-    if (this.block === 0) throw new NoRoomError();
+    if (this.block === 0) throw new OutOfMemoryError();
     return arena.bytesOf(this.block, bytes);
   }
 
@@ -90,7 +90,7 @@ export class RdbValueReader implements ValueSink {
 
   private failure(error: unknown): number {
     this.drop();
-    if (error instanceof NoRoomError) return READ.noRoom;
+    if (error instanceof OutOfMemoryError) return READ.outOfMemory;
     if (!(error instanceof DamagedRdbError)) throw error;
     this.damage = error;
     return error instanceof EmptyValueError ? READ.empty : READ.damaged;
@@ -110,7 +110,7 @@ export class RdbValueReader implements ValueSink {
   }
 
   readonly reserve = (bytes: number): void => {
-    if (!this.ks.reserve(bytes + ELEMENT_SLACK_BYTES)) throw new NoRoomError();
+    if (!this.ks.reserve(bytes + ELEMENT_SLACK_BYTES)) throw new OutOfMemoryError();
   };
 
   keep({ root, encoding }: Structure): void {

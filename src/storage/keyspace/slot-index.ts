@@ -11,7 +11,7 @@
  */
 import type { Arena } from '../../../native-free-shm/arena.ts';
 import type { HashTable } from '../../../native-free-shm/hash-table.ts';
-import { HAS_DEADLINE, HEADER_BYTES, HEADER_BYTES_WITH_DEADLINE, KEY_BYTES_MASK, WORD_META } from './entry.ts';
+import { HAS_EXPIRY, HEADER_BYTES, HEADER_BYTES_WITH_EXPIRY, KEY_BYTES_MASK, WORD_META } from './entry.ts';
 import { SLOTS, slotOf } from './slot.ts';
 
 const OFFSET_MASK = 0x3ffffff;
@@ -173,7 +173,7 @@ export class SlotIndex {
   /** Does not use Keyspace.key, because callers of Keyspace rely on its registers. */
   private slotOfEntry(h: number): number {
     const meta = this.word(h, WORD_META);
-    const start = ((h & OFFSET_MASK) << 4) + ((meta & HAS_DEADLINE) !== 0 ? HEADER_BYTES_WITH_DEADLINE : HEADER_BYTES);
+    const start = ((h & OFFSET_MASK) << 4) + ((meta & HAS_EXPIRY) !== 0 ? HEADER_BYTES_WITH_EXPIRY : HEADER_BYTES);
     return slotOf(this.arena.buf[h >>> 26], start, start + (meta & KEY_BYTES_MASK));
   }
 

@@ -22,7 +22,7 @@ const SLACK_BYTES = 1 << 20;
 /** A value without a key: a string, or a structure of the private keyspace. */
 export interface LooseValue {
   readonly type: number;
-  readonly deadline: number;
+  readonly expiry: number;
   readonly clock: number;
   readonly isRaw: boolean;
   text: Buffer | null;
@@ -31,10 +31,10 @@ export interface LooseValue {
 }
 
 /** The private keyspace is full. */
-export class NoRoomForCopy extends Error {}
+export class CopyTooLargeError extends Error {}
 
-export function needRoom(ks: Keyspace, bytes: number): void {
-  if (!ks.reserve(bytes + SLACK_BYTES)) throw new NoRoomForCopy();
+export function requireCapacity(ks: Keyspace, bytes: number): void {
+  if (!ks.reserve(bytes + SLACK_BYTES)) throw new CopyTooLargeError();
 }
 
 export class ValueCopy {
@@ -58,8 +58,8 @@ export class ValueCopy {
     this.h = h;
     this.source = new ViewedEntry(view);
     this.source.entry(h);
-    const { type, deadline, clock, isRaw, encoding } = this.source;
-    this.value = { type, deadline, clock, isRaw, encoding, text: null, root: 0 };
+    const { type, expiry, clock, isRaw, encoding } = this.source;
+    this.value = { type, expiry, clock, isRaw, encoding, text: null, root: 0 };
   }
 
   read(): void {
@@ -84,7 +84,7 @@ export class ValueCopy {
   private copyBlock(): void {
     const { view, to } = this;
     view.open(this.source.word);
-    needRoom(to, view.bytes);
+    requireCapacity(to, view.bytes);
     const root = (this.value.root = to.arena.allocate(view.bytes));
     view.buf.copy(to.arena.buf[root >>> 26], (root & OFFSET_MASK) << 4, view.byte, view.byte + view.bytes);
     this.isRead = true;
@@ -102,14 +102,14 @@ export class ValueCopy {
     return writer;
   }
 
-  /** After each `read`. Throws NoRoomForCopy, as `read` does. */
+  /** After each `read`. Throws CopyTooLargeError, as `read` does. */
   build(): void {
     if (this.writer === null) return;
     const { out } = this.writer;
     if (this.builder === null && !this.isRead) return;
     const from = new RdbReader(out.buf, 0, out.pos);
     if (this.builder === null) return this.buildWhole(from);
-    needRoom(this.to, 2 * out.pos);
+    requireCapacity(this.to, 2 * out.pos);
     this.keep(this.builder(from, this.value));
     out.clear();
   }
@@ -122,7 +122,7 @@ export class ValueCopy {
   private buildWhole(from: RdbReader): void {
     const reader = new RdbValueReader(this.to);
     reader.keepsForm = true;
-    if (reader.read(this.rdbType, from) !== READ.ok) throw reader.damage ?? new NoRoomForCopy();
+    if (reader.read(this.rdbType, from) !== READ.ok) throw reader.damage ?? new CopyTooLargeError();
     this.keep(reader);
   }
 

@@ -3,18 +3,18 @@ import type { BlockView } from '../../../native-free-shm/block-view.ts';
 import {
   CLOCK_MASK,
   ENCODING_SHIFT,
-  HAS_DEADLINE,
+  HAS_EXPIRY,
   HEADER_BYTES,
-  HEADER_BYTES_WITH_DEADLINE,
+  HEADER_BYTES_WITH_EXPIRY,
   KEY_BYTES_MASK,
   LARGE,
-  NO_DEADLINE,
+  NO_EXPIRY,
   RAW,
   TYPE_MASK,
   TYPE_SHIFT,
   WORD_CLOCK,
-  WORD_DEADLINE_HIGH,
-  WORD_DEADLINE_LOW,
+  WORD_EXPIRY_HIGH,
+  WORD_EXPIRY_LOW,
   WORD_META,
   WORD_VALUE,
 } from './entry.ts';
@@ -27,8 +27,8 @@ export class ViewedEntry {
   keyEnd = 0;
   type = 0;
   encoding = 0;
-  /** Unix ms, or NO_DEADLINE. */
-  deadline = NO_DEADLINE;
+  /** Unix ms, or NO_EXPIRY. */
+  expiry = NO_EXPIRY;
   /** Usage bits. */
   clock = 0;
   /** Bytes of a string, or the root of a structure. */
@@ -48,14 +48,14 @@ export class ViewedEntry {
     const { i32 } = blocks;
     const w = blocks.byte >> 2;
     const meta = (this.meta = i32[w + WORD_META]);
-    const has = (meta & HAS_DEADLINE) !== 0;
+    const has = (meta & HAS_EXPIRY) !== 0;
     this.type = (meta >>> TYPE_SHIFT) & TYPE_MASK;
     this.word = i32[w + WORD_VALUE];
     this.encoding = i32[w + WORD_CLOCK] >>> ENCODING_SHIFT;
     this.clock = i32[w + WORD_CLOCK] & CLOCK_MASK;
-    this.deadline = has ? i32[w + WORD_DEADLINE_HIGH] * TWO_32 + (i32[w + WORD_DEADLINE_LOW] >>> 0) : NO_DEADLINE;
+    this.expiry = has ? i32[w + WORD_EXPIRY_HIGH] * TWO_32 + (i32[w + WORD_EXPIRY_LOW] >>> 0) : NO_EXPIRY;
     this.keyBuf = blocks.buf;
-    this.keyStart = blocks.byte + (has ? HEADER_BYTES_WITH_DEADLINE : HEADER_BYTES);
+    this.keyStart = blocks.byte + (has ? HEADER_BYTES_WITH_EXPIRY : HEADER_BYTES);
     this.keyEnd = this.keyStart + (meta & KEY_BYTES_MASK);
   }
 
@@ -64,7 +64,7 @@ export class ViewedEntry {
   }
 
   isExpiredAt(ms: number): boolean {
-    return this.deadline !== NO_DEADLINE && this.deadline <= ms;
+    return this.expiry !== NO_EXPIRY && this.expiry <= ms;
   }
 
   /** Once after `entry`: opens the block with the bytes of a string. Returns where they begin in the view's buffer. */

@@ -124,8 +124,8 @@ export class InterestTable {
 
   private isExpired(key: number, nowMs: number): boolean {
     if (key === 0) return false;
-    const deadline = this.ks.deadlineOf(key);
-    return deadline >= 0 && deadline <= nowMs;
+    const expiry = this.ks.expiryOf(key);
+    return expiry >= 0 && expiry <= nowMs;
   }
 
   // ---- locks of MIGRATE. They are entries of database 0 and apply to all, so SELECT, MOVE and COPY need no special case.

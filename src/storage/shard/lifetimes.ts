@@ -14,14 +14,14 @@ export function estimateLifetimes(ks: Keyspace, { f64 }: ShardHeader, nowMs: num
 }
 
 function averageLifetime(ks: Keyspace, db: number, nowMs: number): number {
-  const keys = ks.deadlines.count(db);
+  const keys = ks.expiries.count(db);
   if (keys === 0) return 0;
   const samples = Math.min(keys, SAMPLES);
   let sum = 0;
   for (let i = 0; i < samples; i++) {
     // spread over the heap, in which the earlier deadlines come first
-    const deadline = ks.deadlines.deadlineAt(db, Math.floor(((i + 0.5) * keys) / samples));
-    sum += Math.max(0, deadline - nowMs);
+    const expiry = ks.expiries.expiryAt(db, Math.floor(((i + 0.5) * keys) / samples));
+    sum += Math.max(0, expiry - nowMs);
   }
   return sum / samples;
 }
@@ -31,7 +31,7 @@ export function lifetimeOf(db: number, spaces: readonly Keyspace[], headers: rea
   let keys = 0;
   let sum = 0;
   for (const [shard, ks] of spaces.entries()) {
-    const here = ks.deadlines.count(db);
+    const here = ks.expiries.count(db);
     keys += here;
     sum += here * headers[shard].f64[SHARD_F64.firstLifetime + db];
   }

@@ -138,16 +138,16 @@ export class ShardAccess {
 
   /** Resumes writes that wait for snapshot memory, if there is room again. Call after freeing such memory. */
   admitWrites(): void {
-    if ((this.stateBits() & STATE.snapshotFull) === 0 || !this.snapshotMemory.hasRoom()) return;
+    if ((this.stateBits() & STATE.snapshotFull) === 0 || !this.snapshotMemory.hasCapacity()) return;
     this.setState(STATE.snapshotFull, false);
-    this.ringWorkers();
+    this.wakeWorkers();
   }
 
-  ringWorkers(): void {
-    for (const worker of this.owners.running()) this.ringWorker(worker);
+  wakeWorkers(): void {
+    for (const worker of this.owners.running()) this.wakeWorker(worker);
   }
 
-  ringWorker(worker: number): void {
+  wakeWorker(worker: number): void {
     this.doorbells[FIRST_WORKER + worker].ring();
   }
 }

@@ -51,7 +51,7 @@ export const PROCESS = {
   claimedPlace: 7,
   /** The work on all files of the data set that is in progress (src/server/persistence/data-set-lock.ts), 0 = none. Taken by compare-exchange. */
   dataSetTurn: 8,
-  /** 1: a thread rests, because no commands come (src/server/threads/rest.ts). */
+  /** 1: a thread rests, because no commands come (src/server/threads/idle-mode.ts). */
   resting: 10,
   /** The monotonic time in seconds that the use of keys is recorded by (keyspace/key-usage.ts). */
   usageSeconds: 13,
@@ -228,7 +228,7 @@ export interface SharedMemory {
 const GIB = 2 ** 30;
 
 /** Address space of a shard's arena on a machine with `memoryBytes` of memory: one shard may hold almost all data. */
-export function arenaRoom(memoryBytes: number): number {
+export function arenaCapacity(memoryBytes: number): number {
   return Math.min(64, Math.ceil(memoryBytes / GIB) + 1) * GIB;
 }
 

@@ -236,8 +236,8 @@ export class WaiterQueues {
     const { ks } = this.table;
     const h = this.table.keyOf(entry, this.databaseOf(entry));
     if (h === 0) return 0;
-    const deadline = ks.deadlineOf(h);
-    return deadline >= 0 && deadline <= nowMs ? 0 : h;
+    const expiry = ks.expiryOf(h);
+    return expiry >= 0 && expiry <= nowMs ? 0 : h;
   }
 
   databaseOf(entry: number): number {

@@ -112,7 +112,7 @@ export class CompactList {
   }
 
   /** Bytes of the block from `base` on. */
-  protected roomFrom(h: number, base: number): number {
+  protected capacityFrom(h: number, base: number): number {
     return this.arena.blockBytes(h) - (base - ((h & OFFSET_MASK) << 4));
   }
 
@@ -364,7 +364,7 @@ export class CompactList {
     const view = arena.view[h >>> 26];
     const base = this.base(h);
     const total = view.getUint32(base, true);
-    if (total + length + 2 > this.roomFrom(h, base)) return false;
+    if (total + length + 2 > this.capacityFrom(h, base)) return false;
     if (at === 0) at = total - 1;
     this.placed = at;
     const p = base + at;
@@ -452,7 +452,7 @@ export class CompactList {
     const total = arena.view[h >>> 26].getUint32(base, true);
     if (at === 0) at = total - 1;
     this.placed = at;
-    if (total + size <= this.roomFrom(h, base)) {
+    if (total + size <= this.capacityFrom(h, base)) {
       arena.willChange(h);
       moveWithin(arena.buf[h >>> 26], base + at + size, base + at, base + total);
       arena.view[h >>> 26].setUint32(base, total + size, true);
@@ -675,7 +675,7 @@ export class CompactList {
   /** Throws on a broken invariant. For tests and DEBUG. */
   check(h: number): void {
     const bytes = this.bytes(h);
-    if (bytes > this.roomFrom(h, this.base(h))) throw new Error('compact list: longer than its block');
+    if (bytes > this.capacityFrom(h, this.base(h))) throw new Error('compact list: longer than its block');
     const base = this.base(h);
     if (!isSoundCompactList(this.arena.buf[h >>> 26], base, base + bytes)) throw new Error('compact list: damaged');
   }

@@ -61,7 +61,7 @@ export function scoreOf(longitude: number, latitude: number): number {
 }
 
 /** The position of a score: the middle of its cell. */
-export class GeoPlace {
+export class GeoPoint {
   longitude = 0;
   latitude = 0;
 
@@ -127,7 +127,7 @@ export function cosine(degrees: number): number {
 }
 
 /** The standard geohash of a position: 11 characters, latitudes up to 90. */
-export function geohashText(place: GeoPlace): string {
+export function geohashText(place: GeoPoint): string {
   const bits = BigInt(
     interleave(
       cellIndex(place.latitude, TEXT_LATITUDE, SCORE_STEP),

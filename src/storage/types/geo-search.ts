@@ -9,7 +9,7 @@ import {
   cosine,
   degreesOf,
   distanceMeters,
-  GeoPlace,
+  GeoPoint,
   interleave,
   latitudeDistanceMeters,
   MAX_LATITUDE,
@@ -53,7 +53,7 @@ export class GeoShape {
   meters = 1;
   /** Register of `contains`: meters from the centre. */
   distance = 0;
-  readonly place = new GeoPlace();
+  readonly place = new GeoPoint();
   /** Register of `cover`: the ranges of scores to read, in this order. */
   readonly ranges: ScoreRange[] = [];
 

@@ -1,18 +1,18 @@
 /**
  * The fields of a large hash: a table finds them by name, a heap orders those that have a deadline.
  *
- *   entry   | hash | bits 0..23 field bytes, 28 HAS_DEADLINE, 30 LARGE | value bytes | field from byte 12, then the value |
+ *   entry   | hash | bits 0..23 field bytes, 28 HAS_EXPIRY, 30 LARGE | value bytes | field from byte 12, then the value |
  *   with a deadline   words 3..5 are deadline low, high (unix ms) and position in the heap; the field begins at byte 24
  *   LARGE   after the field, on the next multiple of 4, the handle of the block with the value
  *
  * Under the shard's latch, except reads of pinned blocks.
  *
- * Invariant 1: the heap has exactly the entries with HAS_DEADLINE, each at the position in its word 5.
+ * Invariant 1: the heap has exactly the entries with HAS_EXPIRY, each at the position in its word 5.
  * Invariant 2: a method that moves an entry updates table and heap, and returns the new handle.
  */
 import type { Arena } from '../../../native-free-shm/arena.ts';
 import { copyInto } from '../../../native-free-shm/bytes.ts';
-import { DeadlineHeap } from '../../../native-free-shm/deadline-heap.ts';
+import { ExpiryHeap } from '../../../native-free-shm/expiry-heap.ts';
 import type { HalfSipHash } from '../../../native-free-shm/half-siphash.ts';
 import { HashTable } from '../../../native-free-shm/hash-table.ts';
 
@@ -20,11 +20,11 @@ const OFFSET_MASK = 0x3ffffff;
 const TWO_32 = 4294967296;
 const WORD_META = 1;
 const WORD_VALUE = 2;
-const WORD_DEADLINE_LOW = 3;
-const WORD_DEADLINE_HIGH = 4;
+const WORD_EXPIRY_LOW = 3;
+const WORD_EXPIRY_HIGH = 4;
 const WORD_POSITION = 5;
 const FIELD_BYTES_MASK = 0xffffff;
-const HAS_DEADLINE = 1 << 28;
+const HAS_EXPIRY = 1 << 28;
 const LARGE = 1 << 30;
 const FIELD_AT = 12;
 const TIMED_FIELD_AT = 24;
@@ -34,11 +34,11 @@ export const MAX_EMBEDDED_BYTES = 4096;
 /** The longest field, in bytes. */
 export const MAX_FIELD_BYTES = 0xfffffe;
 /** In place of a deadline in unix ms: there is none. */
-export const NO_FIELD_DEADLINE = -1;
+export const NO_FIELD_EXPIRY = -1;
 
 export class HashFields {
   readonly table: HashTable;
-  readonly heap: DeadlineHeap;
+  readonly heap: ExpiryHeap;
   /** Registers of `loadField`. */
   fBuf: Buffer;
   fView: DataView;
@@ -59,7 +59,7 @@ export class HashFields {
     this.arena = arena;
     this.hasher = hasher;
     this.table = new HashTable(arena, FIELD_AT, TIMED_FIELD_AT);
-    this.heap = new DeadlineHeap(arena, WORD_POSITION);
+    this.heap = new ExpiryHeap(arena, WORD_POSITION);
     this.fBuf = this.vBuf = arena.buf[0];
     this.fView = this.vView = arena.view[0];
   }
@@ -72,12 +72,12 @@ export class HashFields {
     return this.table.find(table, this.hash, buf, start, end);
   }
 
-  /** Deadline in unix ms, or NO_FIELD_DEADLINE. */
-  deadlineOf(entry: number): number {
+  /** Deadline in unix ms, or NO_FIELD_EXPIRY. */
+  expiryOf(entry: number): number {
     const i32 = this.arena.i32[entry >>> 26];
     const w = (entry & OFFSET_MASK) << 2;
-    if ((i32[w + WORD_META] & HAS_DEADLINE) === 0) return NO_FIELD_DEADLINE;
-    return i32[w + WORD_DEADLINE_HIGH] * TWO_32 + (i32[w + WORD_DEADLINE_LOW] >>> 0);
+    if ((i32[w + WORD_META] & HAS_EXPIRY) === 0) return NO_FIELD_EXPIRY;
+    return i32[w + WORD_EXPIRY_HIGH] * TWO_32 + (i32[w + WORD_EXPIRY_LOW] >>> 0);
   }
 
   /** Position in the heap, for an entry with a deadline. */
@@ -91,7 +91,7 @@ export class HashFields {
     const meta = this.arena.i32[segment][(base >> 2) + WORD_META];
     this.fBuf = this.arena.buf[segment];
     this.fView = this.arena.view[segment];
-    this.fStart = base + ((meta & HAS_DEADLINE) !== 0 ? TIMED_FIELD_AT : FIELD_AT);
+    this.fStart = base + ((meta & HAS_EXPIRY) !== 0 ? TIMED_FIELD_AT : FIELD_AT);
     this.fEnd = this.fStart + (meta & FIELD_BYTES_MASK);
   }
 
@@ -100,7 +100,7 @@ export class HashFields {
     const base = (entry & OFFSET_MASK) << 4;
     const i32 = this.arena.i32[segment];
     const meta = i32[(base >> 2) + WORD_META];
-    let at = base + ((meta & HAS_DEADLINE) !== 0 ? TIMED_FIELD_AT : FIELD_AT) + (meta & FIELD_BYTES_MASK);
+    let at = base + ((meta & HAS_EXPIRY) !== 0 ? TIMED_FIELD_AT : FIELD_AT) + (meta & FIELD_BYTES_MASK);
     this.block = 0;
     if ((meta & LARGE) !== 0) {
       const block = (this.block = i32[(at + 3) >> 2]);
@@ -129,7 +129,7 @@ export class HashFields {
     vEnd: number,
     given: number,
   ): number {
-    const entry = this.newEntry(this.hash, fBuf, fStart, fEnd, vBuf, vStart, vEnd, NO_FIELD_DEADLINE, given);
+    const entry = this.newEntry(this.hash, fBuf, fStart, fEnd, vBuf, vStart, vEnd, NO_FIELD_EXPIRY, given);
     this.table.insert(table, this.hash, entry);
     return entry;
   }
@@ -147,13 +147,13 @@ export class HashFields {
   ): number {
     const i32 = this.arena.i32[entry >>> 26];
     const w = (entry & OFFSET_MASK) << 2;
-    const has = (i32[w + WORD_META] & HAS_DEADLINE) !== 0;
+    const has = (i32[w + WORD_META] & HAS_EXPIRY) !== 0;
     if ((keeps || !has) && this.overwrite(entry, vBuf, vStart, vEnd, given)) return entry;
-    const deadline = keeps ? this.deadlineOf(entry) : NO_FIELD_DEADLINE;
+    const expiry = keeps ? this.expiryOf(entry) : NO_FIELD_EXPIRY;
     this.loadField(entry);
-    const next = this.newEntry(i32[w], this.fBuf, this.fStart, this.fEnd, vBuf, vStart, vEnd, deadline, given);
+    const next = this.newEntry(i32[w], this.fBuf, this.fStart, this.fEnd, vBuf, vStart, vEnd, expiry, given);
     this.table.replace(table, i32[w], entry, next);
-    if (deadline >= 0) this.heap.moved(heap, i32[w + WORD_POSITION], next);
+    if (expiry >= 0) this.heap.moved(heap, i32[w + WORD_POSITION], next);
     else if (has) this.heap.remove(heap, i32[w + WORD_POSITION]);
     this.releaseEntry(entry);
     return next;
@@ -168,7 +168,7 @@ export class HashFields {
     const w = base >> 2;
     const meta = i32[w + WORD_META];
     const length = vEnd - vStart;
-    const at = base + ((meta & HAS_DEADLINE) !== 0 ? TIMED_FIELD_AT : FIELD_AT) + (meta & FIELD_BYTES_MASK);
+    const at = base + ((meta & HAS_EXPIRY) !== 0 ? TIMED_FIELD_AT : FIELD_AT) + (meta & FIELD_BYTES_MASK);
     if (((meta & LARGE) !== 0) !== length > MAX_EMBEDDED_BYTES) return false;
     if ((meta & LARGE) !== 0) {
       const old = i32[(at + 3) >> 2];
@@ -186,34 +186,34 @@ export class HashFields {
   }
 
   /** Sets the deadline in unix ms; returns the entry. */
-  setDeadline(table: number, heap: number, entry: number, deadline: number): number {
+  setExpiry(table: number, heap: number, entry: number, expiry: number): number {
     const i32 = this.arena.i32[entry >>> 26];
     const w = (entry & OFFSET_MASK) << 2;
-    if ((i32[w + WORD_META] & HAS_DEADLINE) !== 0) {
+    if ((i32[w + WORD_META] & HAS_EXPIRY) !== 0) {
       this.arena.willChange(entry);
-      writeDeadline(i32, w, deadline);
-      this.heap.update(heap, i32[w + WORD_POSITION], deadline);
+      writeExpiry(i32, w, expiry);
+      this.heap.update(heap, i32[w + WORD_POSITION], expiry);
       return entry;
     }
-    const next = this.reshape(table, entry, deadline);
-    this.heap.push(heap, deadline, next);
+    const next = this.reshape(table, entry, expiry);
+    this.heap.push(heap, expiry, next);
     return next;
   }
 
   /** Removes the deadline, which the field must have; returns the entry. */
-  clearDeadline(table: number, heap: number, entry: number): number {
+  clearExpiry(table: number, heap: number, entry: number): number {
     this.heap.remove(heap, this.arena.i32[entry >>> 26][((entry & OFFSET_MASK) << 2) + WORD_POSITION]);
-    return this.reshape(table, entry, NO_FIELD_DEADLINE);
+    return this.reshape(table, entry, NO_FIELD_EXPIRY);
   }
 
   /** Moves an entry to a block whose header has or lacks the deadline words. Does not change the heap. */
-  private reshape(table: number, entry: number, deadline: number): number {
+  private reshape(table: number, entry: number, expiry: number): number {
     const i32 = this.arena.i32[entry >>> 26];
     const hash = i32[(entry & OFFSET_MASK) << 2];
     this.loadField(entry);
     this.loadValue(entry);
     const { fBuf, fStart, fEnd, vBuf, vStart, vEnd, block } = this;
-    const next = this.openEntry(hash, fBuf, fStart, fEnd, vEnd - vStart, deadline, block);
+    const next = this.openEntry(hash, fBuf, fStart, fEnd, vEnd - vStart, expiry, block);
     if (block === 0) copyInto(this.vBuf, this.vStart, vBuf, vStart, vEnd - vStart);
     this.table.replace(table, hash, entry, next);
     this.arena.release(entry);
@@ -224,7 +224,7 @@ export class HashFields {
   remove(table: number, heap: number, entry: number): void {
     const i32 = this.arena.i32[entry >>> 26];
     const w = (entry & OFFSET_MASK) << 2;
-    if ((i32[w + WORD_META] & HAS_DEADLINE) !== 0) this.heap.remove(heap, i32[w + WORD_POSITION]);
+    if ((i32[w + WORD_META] & HAS_EXPIRY) !== 0) this.heap.remove(heap, i32[w + WORD_POSITION]);
     this.table.remove(table, i32[w], entry);
     this.releaseEntry(entry);
   }
@@ -237,12 +237,12 @@ export class HashFields {
     vBuf: Buffer,
     vStart: number,
     vEnd: number,
-    deadline: number,
+    expiry: number,
     given: number,
   ): number {
     const length = vEnd - vStart;
     const block = length > MAX_EMBEDDED_BYTES ? this.valueBlock(vBuf, vStart, vEnd, given) : 0;
-    const entry = this.openEntry(hash, fBuf, fStart, fEnd, length, deadline, block);
+    const entry = this.openEntry(hash, fBuf, fStart, fEnd, length, expiry, block);
     if (block === 0) copyInto(this.vBuf, this.vStart, vBuf, vStart, length);
     return entry;
   }
@@ -265,21 +265,21 @@ export class HashFields {
     fStart: number,
     fEnd: number,
     length: number,
-    deadline: number,
+    expiry: number,
     block: number,
   ): number {
     const { arena } = this;
     const fieldBytes = fEnd - fStart;
-    const header = deadline >= 0 ? TIMED_FIELD_AT : FIELD_AT;
+    const header = expiry >= 0 ? TIMED_FIELD_AT : FIELD_AT;
     const entry = arena.allocate(block !== 0 ? ((header + fieldBytes + 3) & ~3) + 4 : header + fieldBytes + length);
     const segment = entry >>> 26;
     const base = (entry & OFFSET_MASK) << 4;
     const i32 = arena.i32[segment];
     const w = base >> 2;
     i32[w] = hash;
-    i32[w + WORD_META] = fieldBytes | (deadline >= 0 ? HAS_DEADLINE : 0) | (block !== 0 ? LARGE : 0);
+    i32[w + WORD_META] = fieldBytes | (expiry >= 0 ? HAS_EXPIRY : 0) | (block !== 0 ? LARGE : 0);
     i32[w + WORD_VALUE] = length;
-    if (deadline >= 0) writeDeadline(i32, w, deadline);
+    if (expiry >= 0) writeExpiry(i32, w, expiry);
     copyInto(arena.buf[segment], base + header, fBuf, fStart, fieldBytes);
     const at = base + header + fieldBytes;
     if (block !== 0) {
@@ -318,11 +318,11 @@ export class HashFields {
 /** Index of the word with the block of a LARGE value; `w`: first word of the entry. */
 function largeWord(i32: Int32Array, w: number): number {
   const meta = i32[w + WORD_META];
-  const header = (meta & HAS_DEADLINE) !== 0 ? TIMED_FIELD_AT : FIELD_AT;
+  const header = (meta & HAS_EXPIRY) !== 0 ? TIMED_FIELD_AT : FIELD_AT;
   return ((w << 2) + header + (meta & FIELD_BYTES_MASK) + 3) >> 2;
 }
 
-function writeDeadline(i32: Int32Array, w: number, deadline: number): void {
-  i32[w + WORD_DEADLINE_HIGH] = Math.floor(deadline / TWO_32);
-  i32[w + WORD_DEADLINE_LOW] = deadline >>> 0;
+function writeExpiry(i32: Int32Array, w: number, expiry: number): void {
+  i32[w + WORD_EXPIRY_HIGH] = Math.floor(expiry / TWO_32);
+  i32[w + WORD_EXPIRY_LOW] = expiry >>> 0;
 }

@@ -10,13 +10,13 @@
  * stores in the entry. A *place* identifies a field: offset in the list, or entry; it is valid until the next change.
  *
  * Invariant 1: encoding 0 changes to 1 or 2, and never back to 0.
- * Invariant 2: only field-deadlines.ts of the keyspace uses words 2 and 3 of an encoding-2 root.
+ * Invariant 2: only field-expiries.ts of the keyspace uses words 2 and 3 of an encoding-2 root.
  * Invariant 3: a field is *lapsed* from its deadline until it is removed: `locate` finds it, `find` and the cursor do not.
  */
 import type { Arena } from '../../../native-free-shm/arena.ts';
 import type { HalfSipHash } from '../../../native-free-shm/half-siphash.ts';
 import { CompactList } from './compact-list.ts';
-import { HashFields, MAX_EMBEDDED_BYTES, NO_FIELD_DEADLINE } from './hash-fields.ts';
+import { HashFields, MAX_EMBEDDED_BYTES, NO_FIELD_EXPIRY } from './hash-fields.ts';
 import type { SizeLimits } from './size-limits.ts';
 import type { ValueKind } from './value-kind.ts';
 
@@ -140,18 +140,18 @@ export class Hashes implements ValueKind {
       return;
     }
     this.fields.table.check(this.tableOf(root, encoding));
-    let deadlines = 0;
+    let expiries = 0;
     this.open(root, encoding, 0);
     for (this.rewind(); this.next(); ) {
-      if (this.deadlineAt(this.at) === NO_FIELD_DEADLINE) continue;
-      deadlines++;
+      if (this.expiryAt(this.at) === NO_FIELD_EXPIRY) continue;
+      expiries++;
       const position = this.fields.heapPosition(this.at);
       if (this.fields.heap.entryAtPosition(this.word(root, WORD_HEAP), position) !== this.at)
         throw new Error('hash: the heap has another entry at the position of a field');
     }
     if (encoding === TIMED) this.fields.heap.check(this.word(root, WORD_HEAP));
     const timed = encoding === TIMED ? this.fields.heap.count(this.word(root, WORD_HEAP)) : 0;
-    if (timed !== deadlines) throw new Error(`hash: ${deadlines} fields with deadlines, the heap has ${timed}`);
+    if (timed !== expiries) throw new Error(`hash: ${expiries} fields with deadlines, the heap has ${timed}`);
   }
 
   private word(root: number, word: number): number {
@@ -236,13 +236,13 @@ export class Hashes implements ValueKind {
   }
 
   hasLapsed(): boolean {
-    return this.encoding === TIMED && this.firstDeadline() <= this.nowMs;
+    return this.encoding === TIMED && this.firstExpiry() <= this.nowMs;
   }
 
   /** Number of lapsed fields in the heap at and below a position; visits only them. */
   private lapsedFrom(heapRoot: number, position: number): number {
     const { heap } = this.fields;
-    if (position >= heap.count(heapRoot) || heap.deadlineAtPosition(heapRoot, position) > this.nowMs) return 0;
+    if (position >= heap.count(heapRoot) || heap.expiryAtPosition(heapRoot, position) > this.nowMs) return 0;
     let lapsed = 1;
     for (let child = position * 4 + 1; child <= position * 4 + 4; child++) lapsed += this.lapsedFrom(heapRoot, child);
     return lapsed;
@@ -266,13 +266,13 @@ export class Hashes implements ValueKind {
   }
 
   isLapsed(place: number): boolean {
-    const deadline = this.deadlineAt(place);
-    return deadline !== NO_FIELD_DEADLINE && deadline <= this.nowMs;
+    const expiry = this.expiryAt(place);
+    return expiry !== NO_FIELD_EXPIRY && expiry <= this.nowMs;
   }
 
-  /** Deadline in unix ms, or NO_FIELD_DEADLINE. */
-  deadlineAt(place: number): number {
-    return this.encoding === TIMED ? this.fields.deadlineOf(place) : NO_FIELD_DEADLINE;
+  /** Deadline in unix ms, or NO_FIELD_EXPIRY. */
+  expiryAt(place: number): number {
+    return this.encoding === TIMED ? this.fields.expiryOf(place) : NO_FIELD_EXPIRY;
   }
 
   loadField(place: number): void {
@@ -456,18 +456,18 @@ export class Hashes implements ValueKind {
     return this.encoding === TIMED;
   }
 
-  /** Sets the deadline of a field in unix ms, or removes it (NO_FIELD_DEADLINE). Requires `makeTimed`. Places become invalid. */
-  setDeadline(place: number, deadline: number): void {
+  /** Sets the deadline of a field in unix ms, or removes it (NO_FIELD_EXPIRY). Requires `makeTimed`. Places become invalid. */
+  setExpiry(place: number, expiry: number): void {
     const table = this.word(this.root, 0);
     const heap = this.word(this.root, WORD_HEAP);
-    if (deadline >= 0) this.fields.setDeadline(table, heap, place, deadline);
-    else if (this.fields.deadlineOf(place) >= 0) this.fields.clearDeadline(table, heap, place);
+    if (expiry >= 0) this.fields.setExpiry(table, heap, place, expiry);
+    else if (this.fields.expiryOf(place) >= 0) this.fields.clearExpiry(table, heap, place);
   }
 
   /** The earliest deadline of a field in unix ms, or Infinity. */
-  firstDeadline(): number {
+  firstExpiry(): number {
     if (this.encoding !== TIMED) return Number.POSITIVE_INFINITY;
-    return this.fields.heap.firstDeadline(this.word(this.root, WORD_HEAP));
+    return this.fields.heap.firstExpiry(this.word(this.root, WORD_HEAP));
   }
 
   /** Fills `out` with the places of up to `max` lapsed fields, in any order. */
@@ -479,7 +479,7 @@ export class Hashes implements ValueKind {
   private collectLapsedFrom(heapRoot: number, position: number, max: number, out: number[]): void {
     const { heap } = this.fields;
     if (out.length >= max || position >= heap.count(heapRoot)) return;
-    if (heap.deadlineAtPosition(heapRoot, position) > this.nowMs) return;
+    if (heap.expiryAtPosition(heapRoot, position) > this.nowMs) return;
     out.push(heap.entryAtPosition(heapRoot, position));
     for (let child = position * 4 + 1; child <= position * 4 + 4; child++) {
       this.collectLapsedFrom(heapRoot, child, max, out);

@@ -13,11 +13,11 @@ import {
 } from './hyper-log-log.ts';
 import { MAX_SPARSE_BYTES, RAISE, raiseToSparse, SparseEditor, writeEmptyBody } from './hyper-log-log-sparse.ts';
 
-const ROOM_BYTES = MAX_SPARSE_BYTES + 16;
+const CAPACITY_BYTES = MAX_SPARSE_BYTES + 16;
 
 export class HyperLogLogScratch {
   /** The value is buf[0, length). */
-  readonly buf = Buffer.alloc(ROOM_BYTES);
+  readonly buf = Buffer.alloc(CAPACITY_BYTES);
   length = 0;
   private readonly editor = new SparseEditor();
   private readonly heights = new Uint8Array(REGISTERS);

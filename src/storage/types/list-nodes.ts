@@ -115,7 +115,7 @@ export class ListNodes extends CompactList {
 
   protected override open(h: number, at: number, size: number): number {
     const total = this.bytes(h);
-    if (total + size > this.roomFrom(h, this.base(h))) {
+    if (total + size > this.capacityFrom(h, this.base(h))) {
       const free = this.arena.blockBytes(h) - LEAD_BYTES - total;
       if (free >= size) this.slide(h, (free - size) >> 1);
     }
@@ -124,7 +124,7 @@ export class ListNodes extends CompactList {
 
   /** Throws on a broken invariant. For tests and DEBUG. */
   override check(h: number): void {
-    if (this.gap(h) < 0 || this.bytes(h) > this.roomFrom(h, this.base(h)))
+    if (this.gap(h) < 0 || this.bytes(h) > this.capacityFrom(h, this.base(h)))
       throw new Error('list node: its gap is too long');
     super.check(h);
   }

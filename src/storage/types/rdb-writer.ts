@@ -34,7 +34,7 @@ export class RdbWriter {
   }
 
   /** Makes room for `bytes` more bytes. */
-  room(bytes: number): void {
+  capacity(bytes: number): void {
     if (this.pos + bytes <= this.buf.length) return;
     const next = Buffer.allocUnsafeSlow(Math.max(this.buf.length * 2, this.pos + bytes));
     this.buf.copy(next, 0, 0, this.pos);
@@ -42,25 +42,25 @@ export class RdbWriter {
   }
 
   byte(value: number): void {
-    this.room(1);
+    this.capacity(1);
     this.buf[this.pos++] = value;
   }
 
   raw(bytes: Buffer, start: number, end: number): void {
-    this.room(end - start);
+    this.capacity(end - start);
     bytes.copy(this.buf, this.pos, start, end);
     this.pos += end - start;
   }
 
   text(latin1: string): void {
-    this.room(latin1.length);
+    this.capacity(latin1.length);
     this.buf.write(latin1, this.pos, 'latin1');
     this.pos += latin1.length;
   }
 
   /** A length or number, 0 … 2^53. */
   length(n: number): void {
-    this.room(9);
+    this.capacity(9);
     const { buf, pos } = this;
     if (n < 64) {
       buf[pos] = n;
@@ -83,7 +83,7 @@ export class RdbWriter {
   /** The same for numbers up to 2^64 - 1. */
   bigLength(n: bigint): void {
     if (n <= 0xffffffffn) return this.length(Number(n));
-    this.room(9);
+    this.capacity(9);
     this.buf[this.pos] = 0x81;
     this.buf.writeBigUInt64BE(n, this.pos + 1);
     this.pos += 9;
@@ -107,7 +107,7 @@ export class RdbWriter {
   }
 
   private integerString(value: number): void {
-    this.room(5);
+    this.capacity(5);
     const { buf, pos } = this;
     if (value >= -128 && value <= 127) {
       buf[pos] = INT_8;
@@ -138,21 +138,21 @@ export class RdbWriter {
 
   /** Writes a double in 8 bytes, little-endian. */
   double(x: number): void {
-    this.room(8);
+    this.capacity(8);
     this.buf.writeDoubleLE(x, this.pos);
     this.pos += 8;
   }
 
   /** Writes unix ms in 8 bytes, little-endian. */
   millis(ms: number): void {
-    this.room(8);
+    this.capacity(8);
     this.buf.writeBigInt64LE(BigInt(ms), this.pos);
     this.pos += 8;
   }
 
   /** Writes the end of a DUMP payload: the RDB version, and the checksum of everything from `start` on. */
   sealPayload(start: number, version: number): void {
-    this.room(10);
+    this.capacity(10);
     this.buf.writeUInt16LE(version, this.pos);
     this.pos += 2;
     this.crc.reset();

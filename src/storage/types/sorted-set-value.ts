@@ -278,8 +278,8 @@ export class SortedSets implements ValueKind {
     const { index, arena } = this;
     const end = rank + count;
     const bytes = this.memberBytesOf(root, 0, rank) + this.memberBytesOf(root, end, rest - rank);
-    const room = index.growthBytes(0, rest, bytes);
-    if (!arena.reserve(room, Math.min(room, LARGEST_BLOCK))) return false;
+    const capacity = index.growthBytes(0, rest, bytes);
+    if (!arena.reserve(capacity, Math.min(capacity, LARGEST_BLOCK))) return false;
     this.root = index.create();
     this.encoding = encoding;
     this.copyRange(root, 0, rank);

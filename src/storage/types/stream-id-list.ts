@@ -2,17 +2,17 @@
 import type { StreamId } from './stream-id.ts';
 
 const WORDS_PER_ID = 4;
-const FIRST_ROOM = 64;
+const FIRST_CAPACITY = 64;
 /** A longer list is replaced by `clear`. */
-const KEPT_ROOM = 1 << 16;
+const KEPT_CAPACITY = 1 << 16;
 
 export class StreamIdList {
   count = 0;
-  private words = new Int32Array(FIRST_ROOM);
+  private words = new Int32Array(FIRST_CAPACITY);
 
   clear(): void {
     this.count = 0;
-    if (this.words.length > KEPT_ROOM) this.words = new Int32Array(FIRST_ROOM);
+    if (this.words.length > KEPT_CAPACITY) this.words = new Int32Array(FIRST_CAPACITY);
   }
 
   add(id: StreamId): void {

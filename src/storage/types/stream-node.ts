@@ -68,10 +68,10 @@ export class StreamNodes extends CompactList {
     id.load(this.arena.i32[node >>> 26], (node & OFFSET_MASK) << 2);
   }
 
-  /** A new node with one entry. `bytes`: of its names and values; `roomBytes`: expected length of the list. */
-  begin(id: StreamId, from: EntrySource, first: number, pairs: number, bytes: number, roomBytes: number): number {
-    const room = Math.max(roomBytes, LIST_HEADER_BYTES + 1 + StreamNodes.entryBytes(pairs, bytes));
-    const node = this.create(room + SLACK_BYTES);
+  /** A new node with one entry. `bytes`: of its names and values; `freeBytes`: expected length of the list. */
+  begin(id: StreamId, from: EntrySource, first: number, pairs: number, bytes: number, freeBytes: number): number {
+    const capacity = Math.max(freeBytes, LIST_HEADER_BYTES + 1 + StreamNodes.entryBytes(pairs, bytes));
+    const node = this.create(capacity + SLACK_BYTES);
     id.store(this.arena.i32[node >>> 26], (node & OFFSET_MASK) << 2);
     this.placed = LIST_HEADER_BYTES;
     this.putInteger(node, 1);
@@ -90,7 +90,7 @@ export class StreamNodes extends CompactList {
 
   /**
    * Adds an entry at the end of a node whose master entry is open; returns the node. `bytes`: of its names and values. A new block has room
-   * for at most `maxRoomBytes`, unless the list is longer.
+   * for at most `maxCapacityBytes`, unless the list is longer.
    */
   add(
     node: number,
@@ -99,10 +99,10 @@ export class StreamNodes extends CompactList {
     first: number,
     pairs: number,
     bytes: number,
-    maxRoomBytes: number,
+    maxCapacityBytes: number,
   ): number {
     const same = this.hasFields(node, from, first, pairs);
-    node = this.widened(node, StreamNodes.entryBytes(pairs, bytes), maxRoomBytes);
+    node = this.widened(node, StreamNodes.entryBytes(pairs, bytes), maxCapacityBytes);
     this.changeCounts(node, 1, 0);
     this.placed = this.bytes(node) - 1;
     this.putInteger(node, same ? SAME_FIELDS : 0);
@@ -135,7 +135,7 @@ export class StreamNodes extends CompactList {
   }
 
   /** Makes room for `bytes` more in the list. Returns the node, for which willChange was called, or a copy in a longer block. */
-  private widened(node: number, bytes: number, maxRoomBytes: number): number {
+  private widened(node: number, bytes: number, maxCapacityBytes: number): number {
     const arena = this.arena;
     const total = this.bytes(node);
     const need = NODE_LEAD_BYTES + total + bytes + SLACK_BYTES;
@@ -143,7 +143,7 @@ export class StreamNodes extends CompactList {
       arena.willChange(node);
       return node;
     }
-    return this.moved(node, total, Math.max(need, Math.min(need * 2, NODE_LEAD_BYTES + maxRoomBytes)));
+    return this.moved(node, total, Math.max(need, Math.min(need * 2, NODE_LEAD_BYTES + maxCapacityBytes)));
   }
 
   private moved(node: number, total: number, blockBytes: number): number {

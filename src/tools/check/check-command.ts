@@ -15,11 +15,11 @@ import { DamageError } from '../../storage/files/damage.ts';
 import { DataSetError, TOP_MANIFEST } from '../../storage/files/data-set.ts';
 import { type CheckedFile, checkFile, type RecordValidators } from '../../storage/files/file-check.ts';
 import { LostDurableDataError } from '../../storage/files/greatest-cut.ts';
-import { NoRoomForFileError } from '../../storage/files/rdb-load.ts';
+import { FileTooLargeError } from '../../storage/files/rdb-load.ts';
 import type { ValueValidator } from '../../storage/files/rdb-survey.ts';
 import { RdbValueReader, READ } from '../../storage/keyspace/rdb-value-reader.ts';
 import { ShardAccess } from '../../storage/shard/shard-access.ts';
-import { arenaRoom, createSharedMemory } from '../../storage/shard/shared-memory.ts';
+import { arenaCapacity, createSharedMemory } from '../../storage/shard/shared-memory.ts';
 import { DamagedRdbError } from '../../storage/types/rdb-reader.ts';
 import { replayDataSet } from './data-set-replay.ts';
 import { replayMember } from './member-replay.ts';
@@ -119,7 +119,7 @@ function checkRecords(directory: string, options: Options): boolean {
     const replayed = isNodeDirectory(directory) ? replayMember(directory) : replayDataSet(directory, options.databases);
     return reportReplay(replayed, options);
   } catch (error) {
-    const expected = [ReplayRefusedError, DamageError, DataSetError, LostDurableDataError, NoRoomForFileError];
+    const expected = [ReplayRefusedError, DamageError, DataSetError, LostDurableDataError, FileTooLargeError];
     if (!expected.some((kind) => error instanceof kind)) throw error;
     return complain(`  NOT VALID: ${(error as Error).message}`);
   }
@@ -152,7 +152,7 @@ function isNodeDirectory(path: string): boolean {
 
 /** Reads a value like a start does, into temporary memory, and frees it. */
 function valueValidator(): ValueValidator {
-  const arenaBytes = arenaRoom(totalmem());
+  const arenaBytes = arenaCapacity(totalmem());
   const shared = createSharedMemory({ shards: 1, workers: 1, databases: 1, arenaBytes, hashKey: [1, 2] });
   const [space] = new ShardAccess(shared, THREAD, THREAD).spaces;
   const { values } = space;
@@ -163,7 +163,7 @@ function valueValidator(): ValueValidator {
     if (outcome === READ.ok && root !== 0) values.drop(type, root, encoding);
     while (values.freeStep(BLOCKS_PER_STEP));
     if (outcome === READ.damaged) throw reader.damage!;
-    if (outcome === READ.noRoom) throw new DamagedRdbError('a value that is larger than the memory of a shard');
+    if (outcome === READ.outOfMemory) throw new DamagedRdbError('a value that is larger than the memory of a shard');
   };
 }
 

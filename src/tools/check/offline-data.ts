@@ -22,10 +22,10 @@ import { RdbOutput } from '../../storage/files/rdb-output.ts';
 import { SnapshotWriter } from '../../storage/files/snapshot-writer.ts';
 import { ShardAccess } from '../../storage/shard/shard-access.ts';
 import type { ShardRange } from '../../storage/shard/shard-range.ts';
-import { arenaRoom, createSharedMemory, FIRST_WORKER } from '../../storage/shard/shared-memory.ts';
+import { arenaCapacity, createSharedMemory, FIRST_WORKER } from '../../storage/shard/shared-memory.ts';
 
 /** No other thread waits for a latch, so a snapshot need not pause. */
-const FULL_SPEED = { steadyMs: () => 0, nap() {}, afterSlice() {}, isSlow: () => false };
+const FULL_SPEED = { uptimeMs: () => 0, nap() {}, afterSlice() {}, isSlow: () => false };
 
 export class OfflineData {
   readonly access: ShardAccess;
@@ -43,7 +43,7 @@ export class OfflineData {
 
   constructor({ shards, isStriped = false }: Sharding, databases: number) {
     const hashKey: [number, number] = [random32() | 0, random32() | 0];
-    const arenaBytes = arenaRoom(totalmem());
+    const arenaBytes = arenaCapacity(totalmem());
     const shared = createSharedMemory({ shards, isStriped, workers: 1, databases, arenaBytes, hashKey });
     const access = new ShardAccess(shared, FIRST_WORKER, FIRST_WORKER);
     const { spaces, shardOfSlot } = access;
@@ -80,13 +80,13 @@ export class OfflineData {
         () => 0,
       ),
       nowMs: systemClock.wallMs,
-      steadyMs: systemClock.steadyMs,
+      uptimeMs: systemClock.uptimeMs,
       awaitJournal() {},
       fail: failHalfApplied,
     });
   }
 
-  /** Loads the keys of `shards` from an RDB file, expired ones too. Throws DamageError, NoRoomForFileError and system errors. */
+  /** Loads the keys of `shards` from an RDB file, expired ones too. Throws DamageError, FileTooLargeError and system errors. */
   loadRdb(path: string, { first, end }: ShardRange): void {
     const { spaces, shardOfSlot, latches } = this.access;
     const steps = rdbLoadSteps(path, {
@@ -116,9 +116,9 @@ export class OfflineData {
       for (const keyspace of spaces.slice(first, end)) {
         const { shard, databases: length } = keyspace;
         const roots = Array.from({ length }, (_, db) => keyspace.root(db));
-        const deadlines = Array.from({ length }, (_, db) => keyspace.deadlines.count(db));
+        const expiries = Array.from({ length }, (_, db) => keyspace.expiries.count(db));
         snapshots[shard].begin();
-        writer.writeShard({ keyspace, latch: latches[shard], snapshot: snapshots[shard], roots, deadlines });
+        writer.writeShard({ keyspace, latch: latches[shard], snapshot: snapshots[shard], roots, expiries });
       }
       output.end();
       file.finish(dirname(path), path);

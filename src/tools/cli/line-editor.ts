@@ -98,8 +98,8 @@ export class LineEditor implements LineSource {
     const { stdout } = process;
     if (!this.isWaiting || this.ended || editor.cursor !== editor.line.length) return;
     const { rows, cols } = editor.getCursorPos();
-    const room = stdout.columns - cols - 2;
-    const hint = rows === 0 && behaviour.showsHints() ? this.hint().slice(0, Math.max(0, room)) : '';
+    const capacity = stdout.columns - cols - 2;
+    const hint = rows === 0 && behaviour.showsHints() ? this.hint().slice(0, Math.max(0, capacity)) : '';
     if (hint === '') return;
     this.hasHint = true;
     stdout.write(`\x1b[90m${hint}\x1b[0m`);

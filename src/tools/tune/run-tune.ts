@@ -5,8 +5,8 @@ import { askPassword } from '../cli/ask-password.ts';
 import { systemReason, UsageError } from '../cli/option-values.ts';
 import { compareSettings, minTrialMs, type TestBed } from './comparison.ts';
 import { LoadGenerator } from './load-generator.ts';
+import { keysThatFit, watchFreeSpace } from './machine-capacity.ts';
 import { adviceFor, factLines, type MachineFacts, machineFacts } from './machine-facts.ts';
-import { keysThatFit, watchRoom } from './machine-room.ts';
 import { record } from './recorder.ts';
 import { gapsOf, type Recording, readRecording, saveRecording } from './recording.ts';
 import { type Findings, maxServers, type SearchPlan, searchSettings } from './settings-search.ts';
@@ -102,7 +102,7 @@ export async function withServers(
   } catch (error) {
     throw new UsageError(`Cannot create a folder in ${dir}: ${systemReason(error as Error)}.`);
   }
-  const watch = watchRoom(servers.directory, stopped.reject);
+  const watch = watchFreeSpace(servers.directory, stopped.reject);
   try {
     await Promise.race([use(servers), stopped.promise]);
   } finally {

@@ -44,11 +44,11 @@ export class CheckedLoad {
   private isOver = false;
   private failure: unknown = null;
 
-  /** Each client rests `restMs` between its commands. */
-  constructor(cluster: TestCluster, slots: readonly number[], seed: number, restMs = 0) {
+  /** Each client rests `idleMs` between its commands. */
+  constructor(cluster: TestCluster, slots: readonly number[], seed: number, idleMs = 0) {
     this.cluster = cluster;
     this.slots = slots;
-    this.loops = Array.from({ length: CLIENTS }, (_, i) => this.loop(i, dice(seed * 1000 + i), restMs));
+    this.loops = Array.from({ length: CLIENTS }, (_, i) => this.loop(i, dice(seed * 1000 + i), idleMs));
   }
 
   /** Waits until the cluster has answered this many more commands. */
@@ -102,14 +102,14 @@ export class CheckedLoad {
     this.counts[name] = (this.counts[name] ?? 0) + 1;
   }
 
-  private async loop(number: number, roll: Roll, restMs: number): Promise<void> {
+  private async loop(number: number, roll: Roll, idleMs: number): Promise<void> {
     const client = new RoutingClient(this.cluster.nodes, this.counts);
     try {
       while (!this.isOver) {
         this.steps[number] = this.step(client, roll);
         if (await this.steps[number]) this.answered++;
         else await pauseFor(2);
-        if (restMs > 0) await pauseFor(restMs);
+        if (idleMs > 0) await pauseFor(idleMs);
       }
     } catch (error) {
       this.failure ??= error;

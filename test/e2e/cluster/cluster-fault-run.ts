@@ -19,7 +19,7 @@ export interface FaultPlan {
 
 const MASTERS = 3;
 const USED_SLOTS = Array.from({ length: 12 }, (_, i) => 100 + i * 1365);
-const REST_MS = 10;
+const IDLE_INTERVAL_MS = 10;
 
 const plan: FaultPlan = JSON.parse(process.argv[2]);
 const choice = new SeededChoice(plan.seed);
@@ -74,7 +74,7 @@ async function nextScene(load: CheckedLoad): Promise<Scene> {
 }
 
 async function runFaults(): Promise<void> {
-  const load = new CheckedLoad(cluster, USED_SLOTS, plan.seed, REST_MS);
+  const load = new CheckedLoad(cluster, USED_SLOTS, plan.seed, IDLE_INTERVAL_MS);
   for (const fault of plan.faults) {
     const scene = await nextScene(load);
     process.stderr.write(`${new Date().toISOString()} ${fault}: ${scene.master.kind} ${scene.master.address}\n`);

@@ -112,8 +112,8 @@ describe.skipIf(!disks || serverUnderTest().kind === 'stock')(`loss of power on 
       'a reply that leaves before the sync',
       {
         file: 'src/server/net/commit-wait.ts',
-        text: 'for (let i = 0; i < stamps.length; i += 2) {',
-        replacement: 'for (let i = 0; i < stamps.length; i += 2) { if (stamps) return true;',
+        text: 'for (let i = 0; i < positions.length; i += 2) {',
+        replacement: 'for (let i = 0; i < positions.length; i += 2) { if (positions) return true;',
       },
     ],
     ['syncs that do nothing', { file: 'src/env/files.ts', text: 'fs.fdatasyncSync(fd);', replacement: '' }],

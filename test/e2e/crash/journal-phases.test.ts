@@ -81,9 +81,9 @@ const PHASES: readonly Phase[] = [
   phase(
     'an answer leaves',
     OUTBOX,
-    'if (sink.heldOutputs.length > 0 || !this.mayLeave(wrote, stamps)) this.hold(list[i]);',
+    'if (sink.heldOutputs.length > 0 || !this.mayLeave(wrote, positions)) this.hold(list[i]);',
     // that of a write: the reads of the check before it go the same way
-    `if (wrote) ${KILL} if (sink.heldOutputs.length > 0 || !this.mayLeave(wrote, stamps)) this.hold(list[i]);`,
+    `if (wrote) ${KILL} if (sink.heldOutputs.length > 0 || !this.mayLeave(wrote, positions)) this.hold(list[i]);`,
   ),
   phase('a held answer leaves', OUTBOX, 'if (!sink.closed) sink.send(bytes, 0, bytes.length);'),
 ];

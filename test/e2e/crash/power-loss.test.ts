@@ -145,8 +145,8 @@ describeSkein(`loss of power (seed ${SEED})`, () => {
       'a reply that leaves before the sync',
       {
         file: 'src/server/net/commit-wait.ts',
-        text: 'for (let i = 0; i < stamps.length; i += 2) {',
-        replacement: 'for (let i = 0; i < stamps.length; i += 2) { if (stamps) return true;',
+        text: 'for (let i = 0; i < positions.length; i += 2) {',
+        replacement: 'for (let i = 0; i < positions.length; i += 2) { if (positions) return true;',
       },
       { appendfsync: 'always' },
     ],

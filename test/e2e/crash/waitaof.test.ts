@@ -50,10 +50,10 @@ describeSkein(`WAITAOF (seed ${SEED})`, () => {
   test('planted, and found: it does not look at what is safe', async () => {
     const lies = [
       {
-        file: 'src/engine/api/journal-stamps.ts',
-        text: 'export function areSynced(journals: readonly Journal[], stamps: readonly number[]): boolean {',
+        file: 'src/engine/api/journal-positions.ts',
+        text: 'export function areSynced(journals: readonly Journal[], positions: readonly number[]): boolean {',
         replacement:
-          'export function areSynced(journals: readonly Journal[], stamps: readonly number[]): boolean { if (stamps) return true;',
+          'export function areSynced(journals: readonly Journal[], positions: readonly number[]): boolean { if (positions) return true;',
       },
     ];
     expect(await survivors(startOptions('no', lies))).toBeLessThan(KEYS.length);

@@ -125,7 +125,7 @@ const fields: Part = fc
   .uniqueArray(oneOf('a', 'b', 'c', 'd'), { minLength: 1, maxLength: 4 })
   .map((some): Words => ['FIELDS', String(some.length), ...some]);
 const millis = oneOf('1', '5', '100', '1000000', '0');
-const FIELD_DEADLINES: readonly Row[] = [
+const FIELD_EXPIRIES: readonly Row[] = [
   ['HSET', hash, oneOf('a', 'b', 'c', 'd'), oneOf('', '1', 'v', 'w'.repeat(70))],
   ['HSET', hash, word('a'), word('1'), word('b'), word('2'), word('c'), word('3')],
   ['HDEL', hash, oneOf('a', 'b', 'c', 'd'), oneOf('a', 'b', 'c', 'd')],
@@ -135,7 +135,7 @@ const FIELD_DEADLINES: readonly Row[] = [
   ['HPERSIST', hash, fields],
   ['HINCRBY', hash, oneOf('a', 'b'), word('5')],
 ];
-const fieldDeadlines = fromRows(FIELD_DEADLINES);
+const fieldExpiries = fromRows(FIELD_EXPIRIES);
 
 const WAITS = /^b[lrz]/i;
 const mayWait = (words: Words): boolean => WAITS.test(words[0]) || words.some((text) => text.toUpperCase() === 'BLOCK');
@@ -165,7 +165,7 @@ export function stateCommands(max: number, options: StateOptions): fc.Arbitrary<
   const onProducers = fc
     .tuple(openingFuture, manyOf(fromRows(PRODUCERS), 12))
     .map(([opening, others]) => [...opening, ...others]);
-  const onHashes = manyOf(fieldDeadlines, max);
+  const onHashes = manyOf(fieldExpiries, max);
   const onAny = fc
     .array(fc.constantFrom(streams, ...COMMANDS_OF_FAMILIES), { minLength: 1, maxLength: 2 })
     .chain((some) => manyOf(fc.oneof(...some), max))

@@ -7,7 +7,7 @@ import { typedRead, typedWrite } from '../../../src/engine/api/typed-entry.ts';
 import type { Args } from '../../../src/resp/args.ts';
 import type { ReplyWriter } from '../../../src/resp/reply-writer.ts';
 import type { Feature } from '../../../src/server/main/feature.ts';
-import { NO_DEADLINE } from '../../../src/storage/keyspace/entry.ts';
+import { NO_EXPIRY } from '../../../src/storage/keyspace/entry.ts';
 import { EVENT_CLASS, keyEvents } from '../../../src/storage/keyspace/key-events.ts';
 import { TALLY, TYPE_TALLY, talliesOf } from './tally-type.ts';
 
@@ -37,7 +37,7 @@ function tallyAdd(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   const root = entry === 0 ? tallies.create() : ks.structure(entry);
   tallies.add(root, 1, number);
   if (entry === 0)
-    ks.createStructure(db, ctx.hashOf(1), args.buf, args.starts[1], args.ends[1], TYPE_TALLY, root, 0, NO_DEADLINE, 0);
+    ks.createStructure(db, ctx.hashOf(1), args.buf, args.starts[1], args.ends[1], TYPE_TALLY, root, 0, NO_EXPIRY, 0);
   ctx.signalModified(1, EVENT.tally);
   reply.ok();
 }

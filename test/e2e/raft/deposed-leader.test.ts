@@ -21,7 +21,7 @@ const FAULTS: [name: string, finding: string, Plant][] = [
       replacement: 'words.storeWritten(start + length); words.storeDurable(start + length);',
     },
   ],
-  ['a read without proof', 'replies of reader', { file: WAITS, text: 'return all;', replacement: 'return stamps;' }],
+  ['a read without proof', 'replies of reader', { file: WAITS, text: 'return all;', replacement: 'return positions;' }],
   [
     'a push of a lost write',
     'pushes',

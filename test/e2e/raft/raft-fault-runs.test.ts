@@ -58,7 +58,7 @@ const SLOW: PlantedFault[] = [
   [
     'a read without proof',
     ['SIGSTOP', 'isolation'],
-    { file: 'src/features/raft/data/quorum-waits.ts', text: 'return all;', replacement: 'return stamps;' },
+    { file: 'src/features/raft/data/quorum-waits.ts', text: 'return all;', replacement: 'return positions;' },
   ],
   [
     'a write that a follower passes on twice',

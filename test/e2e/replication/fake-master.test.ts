@@ -224,10 +224,10 @@ test('600,000 short fields get and lose a deadline with one command each', async
   const { link, client } = await group.start();
   const deadline = 4_000_000_000_000;
   const fields = Array.from({ length: 600_000 }, (_, i) => `f${i}`);
-  const lastDeadline = () => client.call('HPEXPIRETIME', 'h', 'FIELDS', 1, fields.at(-1)!);
+  const lastExpiry = () => client.call('HPEXPIRETIME', 'h', 'FIELDS', 1, fields.at(-1)!);
   await link.apply(['HSET', 'h', ...fields.flatMap((field) => [field, 'v'])]);
   await link.apply(['HPEXPIREAT', 'h', deadline, 'FIELDS', fields.length, ...fields]);
-  expect(await lastDeadline()).toEqual([deadline]);
+  expect(await lastExpiry()).toEqual([deadline]);
   await link.apply(['HPERSIST', 'h', 'FIELDS', fields.length, ...fields]);
-  expect(await lastDeadline()).toEqual([-1]);
+  expect(await lastExpiry()).toEqual([-1]);
 });

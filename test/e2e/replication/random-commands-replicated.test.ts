@@ -39,7 +39,7 @@ const CHAINS: [string, readonly ServerCommand[]][] = [
 ];
 
 /** The digest knows only whether a key has a deadline, not which. Skein's deadlines end at 2^53 ms (docs/guide/differences.md). */
-const DEADLINES = `local found = {}
+const EXPIRIES = `local found = {}
 for _, db in ipairs(ARGV) do
   redis.call('SELECT', db)
   for _, key in ipairs(redis.call('KEYS', '*')) do
@@ -70,7 +70,7 @@ async function startChain(commands: readonly ServerCommand[]): Promise<ServerPro
 async function stateOf(client: RespClient) {
   const [digest, ...lists] = await client.pipeline([
     ['DEBUG', 'DIGEST'],
-    ['EVAL_RO', DEADLINES, 0, ...DATABASES],
+    ['EVAL_RO', EXPIRIES, 0, ...DATABASES],
     ['FUNCTION', 'LIST', 'WITHCODE'],
   ]);
   expect(digest).toMatch(/^[0-9a-f]{40}$/);

@@ -47,8 +47,8 @@ class RealDatabase implements Database {
   constructor(process: SimulatedProcess) {
     const { rig, worker, journals, raft } = this.data;
     const { batch, ctx } = worker.executor;
-    const steadyMs = (rig.steadyMs = () => process.nowMs());
-    const ringRaftThread = () => process.regions.wake();
+    const uptimeMs = (rig.uptimeMs = () => process.nowMs());
+    const wakeRaftThread = () => process.regions.wake();
     this.process = process;
     this.reader.authenticated = true;
     rig.settings.change(() => new Map([['enable-debug-command', 1]]));
@@ -65,7 +65,7 @@ class RealDatabase implements Database {
       schedule: (run) => process.defer(run),
       pacing: new SyncPacing({ connections: () => 1, syncsAlone: () => false }),
     });
-    this.outbox.commitWait = new QuorumWaits({ raft, batch, journals, steadyMs, ringRaftThread, countError() {} });
+    this.outbox.commitWait = new QuorumWaits({ raft, batch, journals, uptimeMs, wakeRaftThread, countError() {} });
   }
 
   open(region: number, shards: ShardRange): RegionData {

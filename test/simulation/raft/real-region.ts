@@ -161,14 +161,14 @@ export class RealRegion implements RegionData {
     const { spaces, latches, snapshots } = this.data.worker.access;
     const pieces: Buffer[] = [];
     const output = new RdbOutput({ write: (bytes) => void pieces.push(Buffer.from(bytes)) }, true, true);
-    const pace = { steadyMs: () => 0, nap() {}, afterSlice() {}, isSlow: () => false };
+    const pace = { uptimeMs: () => 0, nap() {}, afterSlice() {}, isSlow: () => false };
     const writer = new SnapshotWriter(output, pace, () => false);
     for (const keyspace of this.own(spaces)) {
       const { shard, databases: length } = keyspace;
       const roots = Array.from({ length }, (_, db) => keyspace.root(db));
-      const deadlines = Array.from({ length }, (_, db) => keyspace.deadlines.count(db));
+      const expiries = Array.from({ length }, (_, db) => keyspace.expiries.count(db));
       snapshots[shard].begin();
-      writer.writeShard({ keyspace, latch: latches[shard], snapshot: snapshots[shard], roots, deadlines });
+      writer.writeShard({ keyspace, latch: latches[shard], snapshot: snapshots[shard], roots, expiries });
     }
     output.end();
     return Buffer.concat(pieces);

@@ -4,7 +4,7 @@ import { Command, CommandTable, NameTable } from '../../../src/engine/api/comman
 import { keyPositions } from '../../../src/engine/api/command-keys.ts';
 import { type CommandSpec, FLAG, type KeySpec } from '../../../src/engine/api/spec.ts';
 import { keysFrom, oneKey } from '../../../src/engine/api/spec-parts.ts';
-import { COMMAND_ROOM } from '../../../src/engine/stats/command-stats.ts';
+import { COMMAND_CAPACITY } from '../../../src/engine/stats/command-stats.ts';
 import { COMMANDS } from '../../../src/features/list.ts';
 import { Args } from '../../../src/resp/args.ts';
 
@@ -40,8 +40,8 @@ function argsOf(...words: string[]): Args {
 describe('the command table', () => {
   it('has no more rows than the statistics have room for', () => {
     const specs = (rows: number) => Array.from({ length: rows }, (_, i) => spec(`c${i}`));
-    expect(new CommandTable(specs(COMMAND_ROOM)).byId.length).toBe(COMMAND_ROOM);
-    expect(() => new CommandTable(specs(COMMAND_ROOM + 1))).toThrow('room for');
+    expect(new CommandTable(specs(COMMAND_CAPACITY)).byId.length).toBe(COMMAND_CAPACITY);
+    expect(() => new CommandTable(specs(COMMAND_CAPACITY + 1))).toThrow('room for');
   });
 
   it('finds every command and subcommand in any case', () => {

@@ -17,10 +17,10 @@ describe('EXPIRE and its family', () => {
       ['EXPIREAT', now / 1000 + 7, now + 7000],
       ['PEXPIREAT', now + 9, now + 9],
     ];
-    for (const [command, given, deadline] of cases) {
+    for (const [command, given, expiry] of cases) {
       expect(server.run(command, 'k', given)).toBe(':1\r\n');
-      expect(peek(server, 'k')).toEqual(['v', deadline]);
-      expect(server.effects()).toEqual([`0 0 PEXPIREAT k ${deadline}`]);
+      expect(peek(server, 'k')).toEqual(['v', expiry]);
+      expect(server.effects()).toEqual([`0 0 PEXPIREAT k ${expiry}`]);
     }
     expect(server.run('EXPIRE', 'nokey', 100)).toBe(':0\r\n');
     expect(server.effects()).toEqual([]);
@@ -84,11 +84,11 @@ describe('EXPIRE and its family', () => {
   });
 
   it('obey the conditions as a plain model says', () => {
-    const deadline = fc.integer({ min: 1, max: 20 });
+    const expiry = fc.integer({ min: 1, max: 20 });
     fc.assert(
       fc.property(
-        fc.option(deadline, { nil: null }),
-        deadline,
+        fc.option(expiry, { nil: null }),
+        expiry,
         fc.constantFrom([], ['NX'], ['XX'], ['GT'], ['LT'], ['XX', 'GT'], ['XX', 'LT']),
         (present, wanted, conditions) => {
           const server = shared;

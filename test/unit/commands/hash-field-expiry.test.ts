@@ -30,7 +30,7 @@ function upkeepOf(server: InProcess): () => void {
     process: server.access.process,
     args: new Args(),
     reply,
-    steadyMs: () => 0,
+    uptimeMs: () => 0,
   });
   return () => {
     while (maintenance.tick(server.nowMs));
@@ -224,24 +224,24 @@ describe('fields whose time is over', () => {
     const server = lapsed();
     const ks = server.access.spaces[0];
     const tick = upkeepOf(server);
-    ks.fieldDeadlines.check(0);
+    ks.fieldExpiries.check(0);
     tick();
     const [record, ...rest] = server.effects();
     expect(record.split(' ').toSorted().join(' ')).toBe('0 0 HDEL a b h');
     expect(rest).toEqual([]);
     expect(fieldsCount(server, 'h')).toBe(1);
-    expect(ks.fieldDeadlines.count(0)).toBe(0);
+    expect(ks.fieldExpiries.count(0)).toBe(0);
     server.run('HPEXPIRE', 'h', 5, 'FIELDS', 1, 'c');
     server.run('RENAME', 'h', 'g');
     server.run('EXPIRE', 'g', 100);
-    ks.fieldDeadlines.check(0);
+    ks.fieldExpiries.check(0);
     server.nowMs += 5;
     server.effects();
     tick();
     expect(server.effects()).toEqual(['0 0 HDEL g c']);
     expect(server.run('EXISTS', 'g')).toBe(':0\r\n');
     expect(ks.count(0)).toBe(0);
-    expect(ks.deadlines.count(0)).toBe(0);
+    expect(ks.expiries.count(0)).toBe(0);
   });
 
   it('many at once go in slices', () => {
@@ -272,7 +272,7 @@ describe('fields whose time is over', () => {
     server.run('HSET', 'h', 'a', 1);
     expect(server.run('HTTL', 'h', 'FIELDS', 2, 'a', 'b')).toBe('*2\r\n:-1\r\n:100\r\n');
     server.run('HSET', 'h', 'b', 1);
-    expect(server.access.spaces[0].fieldDeadlines.count(0)).toBe(0);
+    expect(server.access.spaces[0].fieldExpiries.count(0)).toBe(0);
   });
 });
 
@@ -383,7 +383,7 @@ test('the journal of random commands replays, without time, to the same state', 
         if (words[0] === '(time)') server.nowMs += Number(words[1]);
         else if (words[0] === '(upkeep)') tick();
         else expect(server.run(...words), words.join(' ')).not.toContain('internal error');
-        for (const db of [0, 1]) ks.fieldDeadlines.check(db);
+        for (const db of [0, 1]) ks.fieldExpiries.check(db);
       }
       tick();
       const copy = new InProcess({ databases: 2, arenaBytes: 2 ** 26 });

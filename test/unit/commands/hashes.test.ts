@@ -317,8 +317,8 @@ describe('what hash commands journal', () => {
       expect(server.run('RENAME', there, here)).toBe('+OK\r\n');
       expect(server.run('HPTTL', here, 'FIELDS', 2, 'f0', 'f1')).toBe('*2\r\n:-1\r\n:5000\r\n');
       expect(server.run('HGET', here, 'f2')).toBe('$1\r\n2\r\n');
-      for (const ks of server.access.spaces) ks.fieldDeadlines.check(0);
-      expect(server.access.spaces.map((ks) => ks.fieldDeadlines.count(0))).toEqual([1, 0]);
+      for (const ks of server.access.spaces) ks.fieldExpiries.check(0);
+      expect(server.access.spaces.map((ks) => ks.fieldExpiries.count(0))).toEqual([1, 0]);
       server.run('DEL', here);
     }
   });

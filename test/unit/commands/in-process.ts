@@ -215,7 +215,7 @@ export class InProcess {
   /** Unix ms of the next commands; advance it as the test likes. */
   nowMs = 1_700_000_000_000;
   /** What commands are timed with. */
-  steadyMs: () => number = () => performance.now();
+  uptimeMs: () => number = () => performance.now();
   readonly timing: CommandTiming;
   readonly blocked: BlockedClients;
   readonly watches: Watches;
@@ -260,7 +260,7 @@ export class InProcess {
       worker: 0,
       workers: 1,
       hashKey: shared.hashKey,
-      ringWorker() {},
+      wakeWorker() {},
       isOpen: () => false,
       byId: () => null,
       noteAllChanges: () => {
@@ -269,7 +269,7 @@ export class InProcess {
     });
     // what takes more than a turn is left for the test to go on with
     const cleanup = new DeferredCleanup(
-      () => this.steadyMs(),
+      () => this.uptimeMs(),
       () => {},
     );
     const scripting = new ScriptRuntime(
@@ -278,7 +278,7 @@ export class InProcess {
         const engine: ScriptEngine = new CompiledEngine({
           host: this.dispatcher.scripts,
           version: REDIS_VERSION,
-          steadyMs: () => this.steadyMs(),
+          uptimeMs: () => this.uptimeMs(),
         });
         return engine;
       },
@@ -293,7 +293,7 @@ export class InProcess {
       ...own,
       commands: COMMANDS,
       scripting,
-      steadyMs: () => this.steadyMs(),
+      uptimeMs: () => this.uptimeMs(),
       settings: this.settings,
       clients,
       cleanup,
@@ -340,7 +340,7 @@ export class InProcess {
       clockMicros: () => this.nowMs * 1000,
       monotonicMs: () => this.nowMs,
       nowMs: () => this.nowMs,
-      ringWorker() {},
+      wakeWorker() {},
     });
     const worker = createWorker({
       ...{
@@ -356,7 +356,7 @@ export class InProcess {
         scripting,
       },
       ...{ cleanup, args: this.args, reply: this.reply, random32: random, makeContext },
-      rings: { worker: 0, to: [null], from: [null], ringSelf() {} },
+      rings: { worker: 0, to: [null], from: [null], wakeSelf() {} },
       facts: {
         stateBits: () => access.stateBits(),
         diskErrorText: () => '',
@@ -364,7 +364,7 @@ export class InProcess {
       },
       nowMs: () => this.nowMs,
       monotonicMs: () => this.nowMs,
-      steadyMs: () => this.steadyMs(),
+      uptimeMs: () => this.uptimeMs(),
       scheduleBlocked() {},
       awaitJournal() {},
       otherSinks: options.otherSinks,

@@ -88,17 +88,17 @@ describe.each([1, 4])('RENAME and its family in %i shards', (shards) => {
   it.each(['short', 'x'.repeat(100_000)])('RENAME takes value and deadline along', (value) => {
     const server = new InProcess({ shards });
     const [from, to] = pair(server);
-    const deadline = server.nowMs + 1000;
-    put(server, from, value, deadline);
+    const expiry = server.nowMs + 1000;
+    put(server, from, value, expiry);
     put(server, to, 'other', server.nowMs + 5);
     expect(server.run('RENAME', from, to)).toBe('+OK\r\n');
     expect(peek(server, from)).toBeNull();
-    expect(peek(server, to)).toEqual([value, deadline]);
+    expect(peek(server, to)).toEqual([value, expiry]);
     const records = server.effects();
     if (shards === 1) expect(records).toEqual([`0 0 RENAME ${from} ${to}`]);
-    else expect(records.sort()).toEqual([`0 0 DEL ${from}`, `3 0 SET ${to} ${value} PXAT ${deadline}`]);
+    else expect(records.sort()).toEqual([`0 0 DEL ${from}`, `3 0 SET ${to} ${value} PXAT ${expiry}`]);
     expect(server.run('RENAME', to, from)).toBe('+OK\r\n');
-    expect(peek(server, from)).toEqual([value, deadline]);
+    expect(peek(server, from)).toEqual([value, expiry]);
     expect(server.run('DBSIZE')).toBe(':1\r\n');
   });
 
@@ -133,14 +133,14 @@ describe.each([1, 4])('RENAME and its family in %i shards', (shards) => {
   it.each(['short', 'x'.repeat(100_000)])('COPY copies value and deadline', (value) => {
     const server = new InProcess({ shards });
     const [from, to] = pair(server);
-    const deadline = server.nowMs + 1000;
-    put(server, from, value, deadline);
+    const expiry = server.nowMs + 1000;
+    put(server, from, value, expiry);
     expect(server.run('COPY', from, to)).toBe(':1\r\n');
     expect([peek(server, from), peek(server, to)]).toEqual([
-      [value, deadline],
-      [value, deadline],
+      [value, expiry],
+      [value, expiry],
     ]);
-    const record = shards === 1 ? `0 0 COPY ${from} ${to}` : `3 0 SET ${to} ${value} PXAT ${deadline}`;
+    const record = shards === 1 ? `0 0 COPY ${from} ${to}` : `3 0 SET ${to} ${value} PXAT ${expiry}`;
     expect(server.effects()).toEqual([record]);
     put(server, from, 'new');
     expect(server.run('COPY', from, to)).toBe(':0\r\n');
@@ -179,19 +179,19 @@ describe.each([1, 4])('RENAME and its family in %i shards', (shards) => {
   it('MOVE changes the database', () => {
     const server = new InProcess({ shards });
     const [from] = pair(server);
-    const deadline = server.nowMs + 50;
-    put(server, from, 'v', deadline);
+    const expiry = server.nowMs + 50;
+    put(server, from, 'v', expiry);
     expect(server.run('MOVE', from, 0)).toBe('-ERR source and destination objects are the same\r\n');
     expect(server.run('MOVE', from, 16)).toBe('-ERR DB index is out of range\r\n');
     expect(server.run('MOVE', from, 'x')).toBe('-ERR value is not an integer or out of range\r\n');
     expect(server.run('MOVE', from, 2)).toBe(':1\r\n');
     expect(server.effects()).toEqual([`0 0 MOVE ${from} 2`]);
     expect(peek(server, from)).toBeNull();
-    expect(peek(server, from, 2)).toEqual(['v', deadline]);
+    expect(peek(server, from, 2)).toEqual(['v', expiry]);
     expect(server.run('MOVE', from, 2)).toBe(':0\r\n');
     put(server, from, 'again');
     expect(server.run('MOVE', from, 2)).toBe(':0\r\n');
-    server.nowMs = deadline;
+    server.nowMs = expiry;
     expect(server.run('MOVE', from, 2)).toBe(':1\r\n');
     expect(peek(server, from, 2)).toEqual(['again', -1]);
   });

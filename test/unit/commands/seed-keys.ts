@@ -1,6 +1,6 @@
 /** Puts strings into the keyspace of an in-process server and reads them back, past all commands. */
 import { HalfSipHash } from '../../../native-free-shm/half-siphash.ts';
-import { NO_DEADLINE } from '../../../src/storage/keyspace/entry.ts';
+import { NO_EXPIRY } from '../../../src/storage/keyspace/entry.ts';
 import type { Keyspace } from '../../../src/storage/keyspace/keyspace.ts';
 import { shardOfSlot, slotOf } from '../../../src/storage/keyspace/slot.ts';
 import type { InProcess } from './in-process.ts';
@@ -28,18 +28,18 @@ function look(server: InProcess, db: number, key: string): { ks: Keyspace; h: nu
 }
 
 /** Creates or overwrites a string. */
-export function put(server: InProcess, key: string, value: string, deadline = NO_DEADLINE, db = 0, raw = false): void {
+export function put(server: InProcess, key: string, value: string, expiry = NO_EXPIRY, db = 0, raw = false): void {
   const { ks, h, bytes, hash } = look(server, db, key);
   const v = Buffer.from(value, 'latin1');
   if (!ks.reserve(bytes.length + v.length + (1 << 20))) throw new Error('no room');
   ks.clock = Math.floor(server.nowMs / 1000) & 0xffffff;
-  ks.setString(db, hash, bytes, 0, bytes.length, v, 0, v.length, deadline, h, raw);
+  ks.setString(db, hash, bytes, 0, bytes.length, v, 0, v.length, expiry, h, raw);
 }
 
 /** What a key holds, [value, deadline], or null. */
-export function peek(server: InProcess, key: string, db = 0): [value: string, deadline: number] | null {
+export function peek(server: InProcess, key: string, db = 0): [value: string, expiry: number] | null {
   const { ks, h } = look(server, db, key);
   if (h === 0) return null;
   ks.value(h);
-  return [ks.vBuf.toString('latin1', ks.vStart, ks.vEnd), ks.deadlineOf(h)];
+  return [ks.vBuf.toString('latin1', ks.vStart, ks.vEnd), ks.expiryOf(h)];
 }

@@ -9,7 +9,7 @@ const bulk = (text: string): string => `$${Buffer.byteLength(text)}\r\n${text}\r
 describe('SLOWLOG', () => {
   it('shows slow commands with their clients', () => {
     const server = new InProcess({ settings: { 'slowlog-log-slower-than': '0' } });
-    server.steadyMs = () => 1;
+    server.uptimeMs = () => 1;
     server.run('CLIENT', 'SETNAME', 'joe');
     server.run('SLOWLOG', 'RESET');
     server.run('SET', 'a', 'b');
@@ -47,7 +47,7 @@ describe('LATENCY', () => {
   function withEvents(): InProcess {
     const server = new InProcess({ settings: { 'latency-monitor-threshold': '1' } });
     // on a busy machine LATENCY itself would be one more spike
-    server.steadyMs = () => 1;
+    server.uptimeMs = () => 1;
     server.server.latencyEvents.add('command', 300, 1_700_000_000_000);
     server.server.latencyEvents.add('command', 100, 1_700_000_001_000);
     server.nowMs += 61_000;
@@ -82,7 +82,7 @@ describe('LATENCY', () => {
   it('shows histograms of named commands, subcommands by their container', () => {
     const server = new InProcess();
     let now = 1;
-    server.steadyMs = () => (now += 0.0005);
+    server.uptimeMs = () => (now += 0.0005);
     server.run('SET', 'a', 'b');
     server.run('CONFIG', 'GET', 'hz');
     server.session.resp = 3;

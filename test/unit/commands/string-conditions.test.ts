@@ -61,8 +61,8 @@ describe('MSETEX', () => {
       ':100\r\n',
       ':100\r\n',
     ]);
-    const deadline = server.nowMs + 100_000;
-    expect(server.effects()).toEqual([`0 0 SET a 1 PXAT ${deadline}`, `0 0 SET b 2 PXAT ${deadline}`]);
+    const expiry = server.nowMs + 100_000;
+    expect(server.effects()).toEqual([`0 0 SET a 1 PXAT ${expiry}`, `0 0 SET b 2 PXAT ${expiry}`]);
     expect(run('MSETEX', 2, 'c', '1', 'b', '3', 'NX')).toBe(':0\r\n');
     expect(run('MSETEX', 2, 'c', '1', 'b', '3', 'XX')).toBe(':0\r\n');
     expect(run('EXISTS', 'c')).toBe(':0\r\n');

@@ -38,9 +38,9 @@ test('computes in long doubles BYFLOAT', () => {
 });
 
 test('sets, keeps and removes the deadline', () => {
-  const deadline = server.nowMs + 100_000;
+  const expiry = server.nowMs + 100_000;
   run('k', 'EX', 100);
-  expect(server.effects()).toEqual([`0 0 SET k 1 PXAT ${deadline}`]);
+  expect(server.effects()).toEqual([`0 0 SET k 1 PXAT ${expiry}`]);
   run('k', 'EX', 500, 'ENX');
   expect(server.run('TTL', 'k')).toBe(':100\r\n');
   run('k', 'PERSIST');

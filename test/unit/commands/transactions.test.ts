@@ -191,7 +191,7 @@ describe.each([1, 4])('WATCH with %i shards', (shards) => {
   test.each(['UNWATCH', 'DISCARD', 'RESET', 'leave'])('%s ends it', (how) => {
     const server = new InProcess({ shards });
     // a busy machine would leave a part of the clean-up for later
-    server.steadyMs = () => 0;
+    server.uptimeMs = () => 0;
     const other = server.connect();
     server.run('WATCH', 'a', 'b', 'a');
     if (how === 'DISCARD') server.run('MULTI');

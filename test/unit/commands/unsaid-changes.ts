@@ -54,7 +54,7 @@ export class UnsaidChanges {
             const { buf, pos } = payloadOf(ks, h, false);
             ks.key(h);
             const key = ks.kBuf.toString('latin1', ks.kStart, ks.kEnd);
-            entries.push(`${db} ${key} ${ks.deadlineOf(h)} ${buf.toString('latin1', 0, pos)}`);
+            entries.push(`${db} ${key} ${ks.expiryOf(h)} ${buf.toString('latin1', 0, pos)}`);
           });
         } while (cursor !== 0);
       }

@@ -59,11 +59,11 @@ test('time that advances fires the timers that are due, the earliest first, and 
   host.after(30_000, () => ran.push('first'));
   host.after(30_000, () => ran.push('taken back')).close();
   host.after(90_000, () => ran.push('later'));
-  const [wall, steady, micros] = [host.clock.wallMs(), host.clock.steadyMs(), host.nowMicros()];
+  const [wall, steady, micros] = [host.clock.wallMs(), host.clock.uptimeMs(), host.nowMicros()];
   await host.advance(60_000);
   expect(ran).toEqual(['first', 'second']);
   expect(host.clock.wallMs() - wall).toBeGreaterThanOrEqual(60_000);
-  expect(host.clock.steadyMs() - steady).toBeGreaterThanOrEqual(60_000);
+  expect(host.clock.uptimeMs() - steady).toBeGreaterThanOrEqual(60_000);
   expect(host.nowMicros() - micros).toBeGreaterThanOrEqual(60_000_000);
   host.end(null);
 });

@@ -1,7 +1,7 @@
 /** A second thread that attaches to an arena and changes a table alternately with the test; see arena-attach.test.ts. */
 import { parentPort, workerData } from 'node:worker_threads';
 import { Arena, type ArenaMemory } from '../../../native-free-shm/arena.ts';
-import { DeadlineHeap } from '../../../native-free-shm/deadline-heap.ts';
+import { ExpiryHeap } from '../../../native-free-shm/expiry-heap.ts';
 import { HalfSipHash } from '../../../native-free-shm/half-siphash.ts';
 import { HashTable } from '../../../native-free-shm/hash-table.ts';
 import { takeTurns } from './arena-attach-turns.ts';
@@ -20,7 +20,7 @@ try {
   takeTurns({
     arena,
     table: new HashTable(arena, 16, 28),
-    heap: new DeadlineHeap(arena, BACK_WORD),
+    heap: new ExpiryHeap(arena, BACK_WORD),
     sip: new HalfSipHash(7, 8),
     root: data.root,
     heapRoot: data.heapRoot,

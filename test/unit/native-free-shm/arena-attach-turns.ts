@@ -1,6 +1,6 @@
 /** The steps of both threads in arena-attach.test.ts: find what the other wrote last, remove it, write new keys. */
 import type { Arena } from '../../../native-free-shm/arena.ts';
-import type { DeadlineHeap } from '../../../native-free-shm/deadline-heap.ts';
+import type { ExpiryHeap } from '../../../native-free-shm/expiry-heap.ts';
 import type { HalfSipHash } from '../../../native-free-shm/half-siphash.ts';
 import type { HashTable } from '../../../native-free-shm/hash-table.ts';
 import { BACK_WORD, newEntry } from './entry-fixture.ts';
@@ -11,7 +11,7 @@ const KEYS_PER_TURN = 50;
 export interface Player {
   arena: Arena;
   table: HashTable;
-  heap: DeadlineHeap;
+  heap: ExpiryHeap;
   sip: HalfSipHash;
   root: number;
   heapRoot: number;

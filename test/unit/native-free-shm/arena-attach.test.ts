@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { Worker } from 'node:worker_threads';
 import { describe, expect, it } from 'vitest';
 import { Arena, createArenaMemory } from '../../../native-free-shm/arena.ts';
-import { DeadlineHeap } from '../../../native-free-shm/deadline-heap.ts';
+import { ExpiryHeap } from '../../../native-free-shm/expiry-heap.ts';
 import { HalfSipHash } from '../../../native-free-shm/half-siphash.ts';
 import { HashTable } from '../../../native-free-shm/hash-table.ts';
 import { checkMemory } from '../../../native-free-shm/memory-checker.ts';
@@ -15,7 +15,7 @@ describe('an arena with two threads attached', () => {
     const memory = createArenaMemory(3 * 2 ** 30);
     const arena = new Arena(memory);
     const table = new HashTable(arena, 16, 28);
-    const heap = new DeadlineHeap(arena, BACK_WORD);
+    const heap = new ExpiryHeap(arena, BACK_WORD);
     // leaves little room in the first segment, so that the threads soon use the second
     const ballast = arena.allocate(2 ** 30 - 2 ** 18);
     const root = table.create();

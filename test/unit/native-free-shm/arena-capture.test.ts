@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { Arena, type ArenaMemory, createArenaMemory } from '../../../native-free-shm/arena.ts';
 import type { CaptureSink } from '../../../native-free-shm/capture.ts';
-import { DeadlineHeap } from '../../../native-free-shm/deadline-heap.ts';
+import { ExpiryHeap } from '../../../native-free-shm/expiry-heap.ts';
 import { HalfSipHash } from '../../../native-free-shm/half-siphash.ts';
 import { HashTable } from '../../../native-free-shm/hash-table.ts';
 import { checkMemory } from '../../../native-free-shm/memory-checker.ts';
@@ -73,7 +73,7 @@ class Store {
   readonly memory = createArenaMemory(16 * MIB);
   readonly arena = new Arena(this.memory);
   readonly table = new HashTable(this.arena, 16, 28);
-  readonly heap = new DeadlineHeap(this.arena, BACK_WORD);
+  readonly heap = new ExpiryHeap(this.arena, BACK_WORD);
   readonly root = this.table.create();
   readonly heapRoot = this.heap.create();
   readonly hashOf: (key: Buffer) => number;

@@ -8,12 +8,12 @@ describe('bytes', () => {
   it('copies exactly the requested bytes between shared and private buffers', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 400 }), place, place, fc.boolean(), (bytes, from, to, shared) => {
-        const room = bytes.length + 40;
-        const src = shared ? Buffer.from(new SharedArrayBuffer(room)) : Buffer.alloc(room);
-        const dst = shared ? Buffer.alloc(room, 0xaa) : Buffer.from(new SharedArrayBuffer(room)).fill(0xaa);
+        const capacity = bytes.length + 40;
+        const src = shared ? Buffer.from(new SharedArrayBuffer(capacity)) : Buffer.alloc(capacity);
+        const dst = shared ? Buffer.alloc(capacity, 0xaa) : Buffer.from(new SharedArrayBuffer(capacity)).fill(0xaa);
         src.set(bytes, from);
         copyInto(dst, to, src, from, bytes.length);
-        const expected = Buffer.alloc(room, 0xaa);
+        const expected = Buffer.alloc(capacity, 0xaa);
         expected.set(bytes, to);
         expect(dst.equals(expected)).toBe(true);
       }),

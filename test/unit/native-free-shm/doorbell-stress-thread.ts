@@ -31,7 +31,7 @@ const answersAt = job.ringers * LINE;
 const throughAt = 2 * job.ringers * LINE;
 const report: DoorbellReport = { rings: 0, polls: 0 };
 
-function ringAndWait(): void {
+function wakeAndWait(): void {
   const at = job.ringer * LINE;
   const endMs = performance.now() + job.runMs;
   while (performance.now() < endMs) {
@@ -90,5 +90,5 @@ function own(): void {
   );
 }
 
-if (job.ringer >= 0) ringAndWait();
+if (job.ringer >= 0) wakeAndWait();
 else own();

@@ -2,16 +2,16 @@
 import type { Arena } from '../../../native-free-shm/arena.ts';
 
 export const BACK_WORD = 6;
-const HAS_DEADLINE = 1 << 28;
+const HAS_EXPIRY = 1 << 28;
 
 /** Writes an entry with `key` into a new block; returns its handle. */
-export function newEntry(arena: Arena, hash: number, key: Uint8Array, withDeadline: boolean): number {
-  const header = withDeadline ? 28 : 16;
+export function newEntry(arena: Arena, hash: number, key: Uint8Array, withExpiry: boolean): number {
+  const header = withExpiry ? 28 : 16;
   const handle = arena.allocate(header + key.length);
   const words = arena.i32[handle >>> 26];
   const at = (handle & 0x3ffffff) << 2;
   words[at] = hash;
-  words[at + 1] = key.length | (withDeadline ? HAS_DEADLINE : 0);
+  words[at + 1] = key.length | (withExpiry ? HAS_EXPIRY : 0);
   words[at + 2] = 0;
   words[at + 3] = 0;
   arena.u8[handle >>> 26].set(key, (at << 2) + header);
@@ -22,7 +22,7 @@ export function newEntry(arena: Arena, hash: number, key: Uint8Array, withDeadli
 export function keyOf(arena: Arena, handle: number): string {
   const words = arena.i32[handle >>> 26];
   const at = (handle & 0x3ffffff) << 2;
-  const start = (at << 2) + ((words[at + 1] & HAS_DEADLINE) !== 0 ? 28 : 16);
+  const start = (at << 2) + ((words[at + 1] & HAS_EXPIRY) !== 0 ? 28 : 16);
   return arena.buf[handle >>> 26].toString('latin1', start, start + (words[at + 1] & 0xffffff));
 }
 

@@ -27,12 +27,12 @@ class Pair {
     return this.table.find(this.root, this.hashOf(Buffer.from(key, 'latin1')), bytes, 3, 3 + key.length);
   }
 
-  set(key: string, withDeadline: boolean): void {
+  set(key: string, withExpiry: boolean): void {
     const bytes = Buffer.from(key, 'latin1');
     const hash = this.hashOf(bytes);
     const old = this.find(key);
     expect(old).toBe(this.model.get(key) ?? 0);
-    const entry = newEntry(this.arena, hash, bytes, withDeadline);
+    const entry = newEntry(this.arena, hash, bytes, withExpiry);
     if (old === 0) {
       this.table.insert(this.root, hash, entry);
     } else {
@@ -78,7 +78,7 @@ const keyText = fc.oneof(
   { weight: 1, arbitrary: fc.integer({ min: 150, max: 600 }).map((n) => 'k'.repeat(n)) },
 );
 const action: fc.Arbitrary<Action> = fc.oneof(
-  { weight: 6, arbitrary: fc.record({ set: keyText, withDeadline: fc.boolean() }) },
+  { weight: 6, arbitrary: fc.record({ set: keyText, withExpiry: fc.boolean() }) },
   { weight: 4, arbitrary: fc.record({ remove: keyText }) },
   { weight: 2, arbitrary: fc.record({ fill: fc.integer({ min: 1, max: 150 }) }) },
   { weight: 2, arbitrary: fc.record({ empty: fc.integer({ min: 1, max: 200 }) }) },
@@ -86,7 +86,7 @@ const action: fc.Arbitrary<Action> = fc.oneof(
 );
 
 type Action =
-  | { set: string; withDeadline: boolean }
+  | { set: string; withExpiry: boolean }
   | { remove: string }
   | { fill: number }
   | { empty: number }
@@ -95,7 +95,7 @@ type Action =
 function play(pair: Pair, actions: readonly Action[]): void {
   let serial = 0;
   for (const a of actions) {
-    if ('set' in a) pair.set(a.set, a.withDeadline);
+    if ('set' in a) pair.set(a.set, a.withExpiry);
     else if ('remove' in a) pair.remove(a.remove);
     else if ('fill' in a) for (let i = 0; i < a.fill; i++) pair.set(`fill:${serial++}`, (i & 1) === 0);
     else if ('empty' in a) for (const key of [...pair.model.keys()].slice(0, a.empty)) pair.remove(key);

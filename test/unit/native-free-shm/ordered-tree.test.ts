@@ -222,11 +222,11 @@ describe('ordered tree', () => {
       const f = fixture();
       for (let round = 0; round < 60; round++) {
         const inserts = 1 + (random() % 200);
-        const room = f.tree.growthBytes(inserts, round === 0 ? 0 : f.root);
-        expect(f.tree.growthBytes(inserts)).toBeGreaterThanOrEqual(room);
+        const capacity = f.tree.growthBytes(inserts, round === 0 ? 0 : f.root);
+        expect(f.tree.growthBytes(inserts)).toBeGreaterThanOrEqual(capacity);
         const before = f.arena.liveBytes();
         for (let i = 0; i < inserts; i++) put(f, (random() % 1000) * spread, round * 1000 + i);
-        expect(f.arena.liveBytes() - before).toBeLessThanOrEqual(room);
+        expect(f.arena.liveBytes() - before).toBeLessThanOrEqual(capacity);
       }
     }
   });

@@ -37,7 +37,7 @@ class World {
   /** Another thread's object for the same memory, which removes pins. */
   readonly other = new Arena(this.memory);
   blocks: Block[] = [];
-  private stamps = 0;
+  private positions = 0;
 
   run({ what, pick }: Step): void {
     const { arena } = this;
@@ -74,7 +74,7 @@ class World {
     if (!arena.reserve(bytes)) return;
     const handle = isPrivate ? arena.allocatePrivate(bytes) : arena.allocate(bytes);
     // a negative stamp: the block was private, and may be adopted
-    const stamp = ++this.stamps;
+    const stamp = ++this.positions;
     const block = { handle, bytes, stamp: isPrivate ? -stamp : stamp, pins: isPrivate ? 1 : 0, inData: !isPrivate };
     bytesOf(arena, block).fill(stamp & 255);
     this.blocks.push(block);

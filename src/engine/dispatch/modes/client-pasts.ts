@@ -52,7 +52,7 @@ export class ClientPasts implements PastOpener {
 
   snapshot(ctx: CommandContext, session: Session): Past | null {
     const shards = servedShards(ctx);
-    if (!shards.every((shard) => this.access.versions[shard].blocks.hasRoom())) return null;
+    if (!shards.every((shard) => this.access.versions[shard].blocks.hasCapacity())) return null;
     this.prepare(ctx, session);
     const past = new ClientSnapshot(this, shards, ctx.nowMs, this.limitBytes);
     this.open.add(past);

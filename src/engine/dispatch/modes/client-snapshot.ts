@@ -10,7 +10,7 @@
 import { VersionView } from '../../../../native-free-shm/block-versions.ts';
 import { type CleanupSteps, latchFor } from '../../../../native-free-shm/deferred-cleanup.ts';
 import { TableWalk } from '../../../../native-free-shm/table-walk.ts';
-import { NoRoomForCopy, ValueCopy } from '../../../storage/keyspace/value-copy.ts';
+import { CopyTooLargeError, ValueCopy } from '../../../storage/keyspace/value-copy.ts';
 import { ViewedEntry } from '../../../storage/keyspace/viewed-entry.ts';
 import type { ShardVersions } from '../../../storage/shard/shard-versions.ts';
 import type { CommandContext } from '../../api/command-context.ts';
@@ -133,7 +133,7 @@ export class ClientSnapshot implements Past {
       return copy.isRead;
     } catch (error) {
       // a RangeError: no buffer of that size
-      if (!(error instanceof NoRoomForCopy || error instanceof RangeError)) throw error;
+      if (!(error instanceof CopyTooLargeError || error instanceof RangeError)) throw error;
       copy.drop();
       this.close();
       return true;

@@ -47,7 +47,7 @@ export class HistoryMoment implements Past {
   /** Clients can write to a history, so its entries are checked as RESTORE checks them. */
   private restore(old: OldValue, clock: number): LooseValue {
     const bytes = Buffer.from(old.value, 'latin1');
-    const facts = { deadline: Math.max(old.expires, -1), clock, isRaw: false };
+    const facts = { expiry: Math.max(old.expires, -1), clock, isRaw: false };
     if (old.type === typeName(TYPE_STRING)) return { ...facts, type: TYPE_STRING, text: bytes, root: 0, encoding: 0 };
     if (!isPayload(bytes, 0, bytes.length)) throw new PastError(NO_VALUE);
     const reader = new RdbValueReader(this.pasts.copies.builder);

@@ -7,7 +7,7 @@
 import { Arena, createArenaMemory } from '../../../../native-free-shm/arena.ts';
 import { hashOfHandle } from '../../../../native-free-shm/copy-on-write-store.ts';
 import { Keyspace, rootsBytes } from '../../../storage/keyspace/keyspace.ts';
-import { type LooseValue, needRoom } from '../../../storage/keyspace/value-copy.ts';
+import { type LooseValue, requireCapacity } from '../../../storage/keyspace/value-copy.ts';
 
 /** Copies below LARGE_BYTES are made again quickly, so they get little room. */
 const LARGE_BYTES = 16 * 1024;
@@ -50,7 +50,7 @@ export class OldCopies {
 
   constructor(spaces: readonly Keyspace[]) {
     const { arena, hasher, values, usage } = spaces[0];
-    const memory = createArenaMemory(arena.roomBytes());
+    const memory = createArenaMemory(arena.freeBytes());
     const roots = new SharedArrayBuffer(rootsBytes(1));
     const attach = () => new Keyspace(spaces.length, new Arena(memory), roots, 1, hasher, values.limits, usage);
     this.ks = attach();
@@ -74,14 +74,14 @@ export class OldCopies {
   /** Takes over a value of `builder`. Returns its entry. */
   add(owner: CopyOwner, db: number, key: Buffer, value: LooseValue): number {
     const { builder } = this;
-    const { type, text, root, encoding, deadline } = value;
-    needRoom(builder, key.length + (text?.length ?? 0));
+    const { type, text, root, encoding, expiry } = value;
+    requireCapacity(builder, key.length + (text?.length ?? 0));
     // several copies can have the same key, so each gets a hash of its own
     const hash = hashOfHandle(++this.made);
     const entry =
       text === null
-        ? builder.createStructure(0, hash, key, 0, key.length, type, root, encoding, deadline, 0)
-        : builder.setString(0, hash, key, 0, key.length, text, 0, text.length, deadline, 0, value.isRaw);
+        ? builder.createStructure(0, hash, key, 0, key.length, type, root, encoding, expiry, 0)
+        : builder.setString(0, hash, key, 0, key.length, text, 0, text.length, expiry, 0, value.isRaw);
     builder.setClock(entry, value.clock);
     const copy = {
       owner,

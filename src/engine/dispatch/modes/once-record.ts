@@ -71,7 +71,7 @@ export class OnceRecord {
     const h = this.find();
     if (h === 0 || this.ctx.isExpired(ks, h)) {
       if (number !== 1) return NO_SESSION;
-      return isFull ? ERR.OVER_MAXMEMORY : this.refuseWithoutRoom();
+      return isFull ? ERR.OVER_MAXMEMORY : this.refuseWithoutCapacity();
     }
     if (ks.typeOf(h) !== TYPE_STRING) return FOREIGN_VALUE;
     ks.value(h);
@@ -79,7 +79,7 @@ export class OnceRecord {
     this.oldBytes = stored.length;
     const head = HEAD.exec(stored.toString('latin1', 0, MAX_HEAD_BYTES));
     if (head === null) return FOREIGN_VALUE;
-    if (number > Number(head[1])) return this.refuseWithoutRoom();
+    if (number > Number(head[1])) return this.refuseWithoutCapacity();
     if (number < Number(head[1])) return OLD_NUMBER;
     if (head[2] !== this.digest) return OTHER_REQUEST;
     if (Number(head[3]) !== resp) return OTHER_PROTOCOL;
@@ -87,32 +87,34 @@ export class OnceRecord {
     return isOneReply(reply, resp) ? reply : REPLY_NOT_KEPT;
   }
 
-  private hasRoom(bytes: number): boolean {
-    return this.ks.reserve(bytes + SLACK_BYTES) && this.ctx.records.hasRoom(this.ks.shard, bytes + SLACK_BYTES, true);
+  private hasCapacity(bytes: number): boolean {
+    return (
+      this.ks.reserve(bytes + SLACK_BYTES) && this.ctx.records.hasCapacity(this.ks.shard, bytes + SLACK_BYTES, true)
+    );
   }
 
   /** The commands of the request leave enough room for a record without a reply. */
-  private refuseWithoutRoom(): string | null {
-    return this.hasRoom(SLACK_BYTES) ? null : ERR.OOM;
+  private refuseWithoutCapacity(): string | null {
+    return this.hasCapacity(SLACK_BYTES) ? null : ERR.OOM;
   }
 
   /** After the request. Its reply begins at `start`. Returns by how many bytes the record has grown. */
   store(reply: ReplyWriter, start: number, mayKeep: boolean, maxGrowth: number): number {
     const { ctx, ks, db, key } = this;
     const bytes = reply.pos - start + ctx.large.pinnedBytes;
-    const fits = mayKeep && bytes <= Math.min(MAX_REPLY_BYTES, this.oldBytes + maxGrowth) && this.hasRoom(bytes);
+    const fits = mayKeep && bytes <= Math.min(MAX_REPLY_BYTES, this.oldBytes + maxGrowth) && this.hasCapacity(bytes);
     if (fits && ctx.large.active) ctx.large.finish(reply);
     const isKept = fits && !reply.isCut;
     const head = Buffer.from(`${this.number} ${this.digest} ${reply.resp} `);
     const value = Buffer.concat([head, isKept ? reply.buf.subarray(start, reply.pos) : REPLY_NOT_KEPT]);
-    const deadline = ctx.nowMs + this.session.server.settings.number('session-timeout') * 1000;
-    const h = ks.setString(db, this.hash, key, 0, key.length, value, 0, value.length, deadline, this.find());
+    const expiry = ctx.nowMs + this.session.server.settings.number('session-timeout') * 1000;
+    const h = ks.setString(db, this.hash, key, 0, key.length, value, 0, value.length, expiry, this.find());
     const record = ctx.recordOnEntry(ks, db, h, 5);
     record.argText('SET');
     record.arg(key, 0, key.length);
     record.arg(value, 0, value.length);
     record.argText('PXAT');
-    record.argNumber(deadline);
+    record.argNumber(expiry);
     ctx.signalKeyEvent(ks, db, key, 0, key.length, null);
     return value.length - this.oldBytes;
   }

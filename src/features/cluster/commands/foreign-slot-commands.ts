@@ -73,7 +73,7 @@ function deleteSlots(ctx: CommandContext, chosen: Uint8Array, reply: ReplyWriter
       }
       found.push({ ks, db, entries });
     }
-    if (!ctx.records.hasRoom(ks.shard, bytes, ctx.isBatch)) return reply.error(ERR.JOURNAL_FULL);
+    if (!ctx.records.hasCapacity(ks.shard, bytes, ctx.isBatch)) return reply.error(ERR.JOURNAL_FULL);
   }
   for (const { ks, db, entries } of found) for (const h of entries) deleteEntry(ctx, ks, db, h);
   reply.ok();

@@ -56,11 +56,11 @@ export function slotStats(ctx: CommandContext, args: Args, reply: ReplyWriter): 
   let isCounted = false;
   // CLIENT UNBLOCK ends the wait before the counts are complete
   const write = (to: ReplyWriter): void => (isCounted ? answer(to) : to.nullArray());
-  blocked.blockUntil(session, args, 0, write, { stamps: [], areDurable: () => isCounted }, reply);
+  blocked.blockUntil(session, args, 0, write, { positions: [], areDurable: () => isCounted }, reply);
   const done = (): void => {
     isCounted = true;
     // a step may run inside the batch of another client, so the reply waits for the doorbell
-    session.server.ringWorker(session.server.clients.workerOf(session.record));
+    session.server.wakeWorker(session.server.clients.workerOf(session.record));
   };
   cleanup.addInUnit(countInSteps(session.blocked!, spaces, keys, done));
 }

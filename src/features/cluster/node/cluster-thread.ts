@@ -62,7 +62,7 @@ export class ClusterThread implements SocketOwner {
       memory.pubsub,
       memory.features.cluster!.messages,
       memory.shared,
-      this.table.ringWorker,
+      this.table.wakeWorker,
     );
   }
 
@@ -105,7 +105,7 @@ export class ClusterThread implements SocketOwner {
 
   private scheduleTick(): void {
     const delayMs = tickDelayMs(this.state);
-    const atMs = systemClock.steadyMs() + delayMs;
+    const atMs = systemClock.uptimeMs() + delayMs;
     if (atMs >= this.tickAtMs) return;
     this.tickAtMs = atMs;
     clearTimeout(this.timer);
@@ -117,7 +117,7 @@ export class ClusterThread implements SocketOwner {
     this.tickAtMs = Number.POSITIVE_INFINITY;
     this.settings.refresh();
     this.sockets.closeOverfull();
-    this.handle({ type: 'tick', facts: this.watch.facts(systemClock.steadyMs()) });
+    this.handle({ type: 'tick', facts: this.watch.facts(systemClock.uptimeMs()) });
     // after the packets of this tick have left
     process.nextTick(() => this.publishStats());
   }

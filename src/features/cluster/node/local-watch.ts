@@ -47,10 +47,10 @@ export class LocalWatch {
     this.group = next?.groupId ?? null;
   }
 
-  facts(steadyMs: number): LocalFacts {
+  facts(uptimeMs: number): LocalFacts {
     const bits = this.access.stateBits();
     const isLoading = (bits & LOADING_BITS) !== 0;
-    this.checkThreads(steadyMs, isLoading);
+    this.checkThreads(uptimeMs, isLoading);
     // the final snapshot may take minutes, and a replica can serve meanwhile
     const isStuck = this.isStuck || (bits & STATE.shuttingDown) !== 0;
     const hasApplyError = this.stream.isStopped;
@@ -60,9 +60,9 @@ export class LocalWatch {
     return { isStuck, hasApplyError, ...(hasData ? this.replicaFacts() : NO_DATA) };
   }
 
-  private checkThreads(steadyMs: number, isLoading: boolean): void {
-    this.stalls.check(steadyMs);
-    this.acceptorStalls.check(steadyMs);
+  private checkThreads(uptimeMs: number, isLoading: boolean): void {
+    this.stalls.check(uptimeMs);
+    this.acceptorStalls.check(uptimeMs);
     const stall = this.describeStall(isLoading);
     if (stall !== null && !this.isStuck) this.warn(`${stall}. This node is silent on the cluster bus meanwhile.`);
     this.isStuck = stall !== null;

@@ -65,7 +65,7 @@ export class RequestKeys {
       presence.hasSeveral ||= first.compare(buf, start, end) !== 0;
       presence.hasLocked ||= this.executor.locks.isLocked(buf, start, end);
       const entry = ks.find(0, ks.hasher.hash(buf, start, end), buf, start, end);
-      if (entry !== 0 && (ks.deadlineOf(entry) < 0 || ks.deadlineOf(entry) > nowMs)) presence.hasPresent = true;
+      if (entry !== 0 && (ks.expiryOf(entry) < 0 || ks.expiryOf(entry) > nowMs)) presence.hasPresent = true;
       else presence.hasMissing = true;
     });
     return presence;

@@ -137,10 +137,10 @@ export class SlotTable {
   private announce(): void {
     Atomics.add(this.holds, CHANGES, 1);
     Atomics.add(this.process, PROCESS.state, STATE_GENERATION);
-    for (const worker of this.owners.running()) this.ringWorker(worker);
+    for (const worker of this.owners.running()) this.wakeWorker(worker);
   }
 
-  readonly ringWorker = (worker: number): void => {
+  readonly wakeWorker = (worker: number): void => {
     new Doorbell(this.process, PROCESS.doorbells + (FIRST_WORKER + worker) * DOORBELL_WORDS).ring();
   };
 }

@@ -1,6 +1,6 @@
 /** What worker 0 does for an import: markers, records, and the sync of the journals. */
 
-import { areSynced, endStamps } from '../../../engine/api/journal-stamps.ts';
+import { areSynced, endPositions } from '../../../engine/api/journal-stamps.ts';
 import { FLAG } from '../../../engine/api/spec.ts';
 import { Args } from '../../../resp/args.ts';
 import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
@@ -71,7 +71,7 @@ function* checkedRecords(worker: WorkerThread, slots: SlotRange[], frames: Buffe
     if (command === null || keysInSlots(command, args, slots) !== 'all')
       throw new MigrationError('A record is unknown, or has keys in other slots');
     if (!memory.isLimited || (command.flagBits & FLAG.denyoom) === 0) continue;
-    evictor.makeRoom();
+    evictor.ensureCapacity();
     if (memory.isRefusing() || (ctx.memoryRules !== null && memory.rules.refusal(command, args, 0) !== null))
       throw new MigrationError(NO_MEMORY);
   }
@@ -79,10 +79,10 @@ function* checkedRecords(worker: WorkerThread, slots: SlotRange[], frames: Buffe
 
 async function sync({ durability, shardSteps }: WorkerThread): Promise<void> {
   const { journals, control } = durability;
-  const stamps = endStamps(journals);
-  while (journals[0].enabled && !areSynced(journals, stamps)) {
+  const positions = endPositions(journals);
+  while (journals[0].enabled && !areSynced(journals, positions)) {
     if (durability.diskBroken()) throw new MigrationError(control.diskErrorText());
-    durability.awaitDurable(stamps);
-    await shardSteps.nextRing();
+    durability.awaitDurable(positions);
+    await shardSteps.nextWake();
   }
 }

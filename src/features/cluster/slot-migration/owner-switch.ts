@@ -88,13 +88,13 @@ export class OwnerSwitch {
 
   private async awaitOwner(): Promise<void> {
     const { host, settings } = this.acceptor;
-    for (let aliveMs = host.clock.steadyMs(); ownsAny(this.view.nodes[0], this.slots); await pause(POLL_MS)) {
+    for (let aliveMs = host.clock.uptimeMs(); ownsAny(this.view.nodes[0], this.slots); await pause(POLL_MS)) {
       if (this.isRefused)
         throw new MigrationError(this.errorText ?? 'The claim of the target has lost to a newer epoch');
       const target = nodeOf(this.view, this.plan.target);
-      if (target !== undefined && (target.flags & FLAG.failed) === 0) aliveMs = host.clock.steadyMs();
+      if (target !== undefined && (target.flags & FLAG.failed) === 0) aliveMs = host.clock.uptimeMs();
       // within a node timeout, each node that has heard a claim corrects this one
-      else if (host.clock.steadyMs() - aliveMs > settings.number('cluster-node-timeout'))
+      else if (host.clock.uptimeMs() - aliveMs > settings.number('cluster-node-timeout'))
         await this.outbid(this.maxEpoch);
     }
     if (!ownsAll(nodeOf(this.view, this.plan.target), this.slots))

@@ -38,7 +38,7 @@ export class RecordRunner {
         const command = commands.lookupOwn(args)!;
         if (hasLongPayload(command, args)) await this.runLong(command, args);
         else if (this.attempt(command, args, null) !== DONE) await this.runWaiting(command, args, null);
-        if (host.clock.steadyMs() > this.turnEndMs) await this.waitFor(nextIteration());
+        if (host.clock.uptimeMs() > this.turnEndMs) await this.waitFor(nextIteration());
       }
     } finally {
       this.endTurn();
@@ -47,7 +47,7 @@ export class RecordRunner {
 
   private beginTurn(): void {
     this.worker.readClock();
-    this.turnEndMs = this.worker.host.clock.steadyMs() + TURN_MS;
+    this.turnEndMs = this.worker.host.clock.uptimeMs() + TURN_MS;
   }
 
   private endTurn(): void {
@@ -75,7 +75,7 @@ export class RecordRunner {
   }
 
   private async runWaiting(command: Command, args: Args, build: PayloadBuild | null): Promise<void> {
-    while (this.attempt(command, args, build) !== DONE) await this.waitFor(this.worker.shardSteps.nextRing());
+    while (this.attempt(command, args, build) !== DONE) await this.waitFor(this.worker.shardSteps.nextWake());
   }
 
   private route(command: Command, args: Args): number {

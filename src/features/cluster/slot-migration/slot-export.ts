@@ -92,7 +92,7 @@ export class SlotExport extends MigrationJob {
   private async idle(): Promise<void> {
     await pause(POLL_MS);
     this.throwIfStopped();
-    const nowMs = this.acceptor.host.clock.steadyMs();
+    const nowMs = this.acceptor.host.clock.uptimeMs();
     if (nowMs - this.keptAliveMs < KEEP_ALIVE_MS) return;
     this.keptAliveMs = nowMs;
     await this.link.step('DATA', ['']);
@@ -142,12 +142,12 @@ export class SlotExport extends MigrationJob {
   }
 
   private async catchUp(): Promise<void> {
-    const { steadyMs } = this.acceptor.host.clock;
+    const { uptimeMs } = this.acceptor.host.clock;
     this.enter('replicating');
     for (let round = 1; ; round++) {
-      const begunMs = steadyMs();
+      const begunMs = uptimeMs();
       await this.sendChanges();
-      if (steadyMs() - begunMs < round * ROUND_MS) return;
+      if (uptimeMs() - begunMs < round * ROUND_MS) return;
     }
   }
 

@@ -71,5 +71,5 @@ function waitForCopies(
   };
   const areDurable = (): boolean => copies.isDeposed || (copies.followers >= replicas && copies.local >= (local ?? 0));
   if (areDurable() || session.isExecuting) return answer(reply);
-  session.server.blocked.blockUntil(session, args, timeoutMs, answer, { stamps: ALL_NEWS, areDurable }, reply);
+  session.server.blocked.blockUntil(session, args, timeoutMs, answer, { positions: ALL_NEWS, areDurable }, reply);
 }

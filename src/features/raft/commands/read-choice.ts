@@ -13,9 +13,9 @@ const MODE_NAMES = Object.keys(READ_MODE);
 
 /** The node and the age are those of a read in region 0 at this moment. */
 function replyChoice(raft: RaftWords, session: Session, reply: ReplyWriter): void {
-  const { settings, steadyMs } = session.server;
+  const { settings, uptimeMs } = session.server;
   const [region] = raft.regions;
-  const isHere = followerServes(raft, region, raftClient(session), steadyMs());
+  const isHere = followerServes(raft, region, raftClient(session), uptimeMs());
   reply.map(3);
   reply.bulkText('mode');
   reply.bulkText(
@@ -26,7 +26,7 @@ function replyChoice(raft: RaftWords, session: Session, reply: ReplyWriter): voi
   reply.bulkText('node');
   reply.integer(isHere ? ownId(raft) : region.status[STATUS.leader]);
   reply.bulkText('age');
-  reply.integer(isHere ? dataAgeMs(region, steadyMs()) : 0);
+  reply.integer(isHere ? dataAgeMs(region, uptimeMs()) : 0);
 }
 
 export const clientConsistency: RaftHandler = (raft, session, args, reply) => {

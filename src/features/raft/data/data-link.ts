@@ -35,7 +35,7 @@ export class DataLink {
   private readonly doorbells: Doorbell[];
   private readonly expected = new Map<number, (outcome: RegionOutcome) => void>();
   private lastId = 0;
-  private readonly timer = setInterval(() => this.ringWaiters(), WAITERS_MS);
+  private readonly timer = setInterval(() => this.wakeWaiters(), WAITERS_MS);
 
   constructor({ shared, journal, features }: Pick<ProcessMemory, 'shared' | 'journal' | 'features'>, ports: DataPorts) {
     this.journal = journal;
@@ -82,11 +82,11 @@ export class DataLink {
 
   private readonly ring = (thread: number): void => this.doorbells[thread].ring();
 
-  ringWaiters(): void {
-    this.control.ringWaiters(this.ring);
+  wakeWaiters(): void {
+    this.control.wakeWaiters(this.ring);
   }
 
-  ringWorkers(): void {
+  wakeWorkers(): void {
     for (let thread = FIRST_WORKER; thread < this.doorbells.length; thread++) this.ring(thread);
   }
 }
@@ -140,11 +140,11 @@ class LinkedRegion implements RegionData {
     const send = (): void => {
       // A round that fails changes the mode of its region. That must not reach the shards of a region that has just split off.
       if (link.openingRegions > 0) return void setTimeout(send, APPLY_GAP_MS);
-      this.appliedAtMs = systemClock.steadyMs();
+      this.appliedAtMs = systemClock.uptimeMs();
       const id = link.expect(take);
       link.ports.worker.postMessage({ id, region: words.number, shards, bytes: all.buffer, ends }, [all.buffer]);
     };
-    const delayMs = Math.floor(this.appliedAtMs + APPLY_GAP_MS - systemClock.steadyMs());
+    const delayMs = Math.floor(this.appliedAtMs + APPLY_GAP_MS - systemClock.uptimeMs());
     if (delayMs > 0) setTimeout(send, delayMs);
     else send();
   }
@@ -154,7 +154,7 @@ class LinkedRegion implements RegionData {
       this.cutter = new RoundCutter(this.link.journal, this.shards);
       done();
       // commands have run before this answer came
-      this.link.control.ringJournalThread();
+      this.link.control.wakeJournalThread();
     });
   }
 
@@ -170,7 +170,7 @@ class LinkedRegion implements RegionData {
   committed(index: number): void {
     const { status } = this.words;
     status[STATUS.committed] = Math.max(status[STATUS.committed], index);
-    if (this.cutter?.commit(index)) this.link.ringWaiters();
+    if (this.cutter?.commit(index)) this.link.wakeWaiters();
   }
 
   pauseWrites(isPaused: boolean, done: () => void): void {
@@ -193,7 +193,7 @@ class LinkedRegion implements RegionData {
         begun();
       }
       // for the records that were published meanwhile
-      this.link.control.ringJournalThread();
+      this.link.control.wakeJournalThread();
     });
   }
 
@@ -216,8 +216,8 @@ class LinkedRegion implements RegionData {
       words.confirmedTicket(TICKET.log) !== status.logReadsConfirmed;
     if (!isDescribed) words.description.write((this.description = { role, disk, members, failure, repairs }));
     words.store(link.openingRegions === 0 ? status : this.withOldFreshness(status));
-    if (!isDescribed || hasNewLeader) link.ringWorkers();
-    else if (hasConfirmed || words.takeCopiesAsked()) link.ringWaiters();
+    if (!isDescribed || hasNewLeader) link.wakeWorkers();
+    else if (hasConfirmed || words.takeCopiesAsked()) link.wakeWaiters();
     if (this.endPause !== null && (!status.serves || this.areReadsConfirmed)) {
       queueMicrotask(this.endPause);
       this.endPause = null;

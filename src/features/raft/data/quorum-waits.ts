@@ -20,8 +20,8 @@ export interface QuorumWaitsParts {
   raft: RaftWords;
   batch: BatchEffects;
   journals: readonly Journal[];
-  steadyMs: () => number;
-  ringRaftThread: () => void;
+  uptimeMs: () => number;
+  wakeRaftThread: () => void;
   /** For INFO errorstats. */
   countError: (line: Buffer) => void;
 }
@@ -36,17 +36,17 @@ export class QuorumWaits implements CommitWait {
     this.replies = parts.batch.replies as DataReplies;
   }
 
-  /** At the end of a batch: returns `stamps`, or a copy with the tickets that its reads need. */
-  withTickets(stamps: number[]): number[] {
-    const { raft, batch, steadyMs } = this.parts;
+  /** At the end of a batch: returns `positions`, or a copy with the tickets that its reads need. */
+  withTickets(positions: number[]): number[] {
+    const { raft, batch, uptimeMs } = this.parts;
     const { ledIn, provedIn, readMode, batch: now } = this.replies;
-    let all = stamps;
+    let all = positions;
     for (let i = 0; i < batch.touchedCount; i++) {
       const shard = batch.touched[i];
       const region = raft.regionOf(shard);
       if (ledIn[shard] !== now || batch.waits[shard] === 0 || provedIn[region.number] === now) continue;
       provedIn[region.number] = now;
-      if (readMode === READ_MODE.lease && steadyMs() < region.status[STATUS.leaseUntilMs]) continue;
+      if (readMode === READ_MODE.lease && uptimeMs() < region.status[STATUS.leaseUntilMs]) continue;
       const kind = readMode === READ_MODE.log ? TICKET.log : TICKET.index;
       all = [...all, ~(region.number * 2 + kind), region.takeTicket(kind)];
       this.hasNewTickets = true;
@@ -56,12 +56,12 @@ export class QuorumWaits implements CommitWait {
 
   /** Once for all batches of an event loop iteration. */
   announceTickets(): void {
-    if (this.hasNewTickets) this.parts.ringRaftThread();
+    if (this.hasNewTickets) this.parts.wakeRaftThread();
     this.hasNewTickets = false;
   }
 
-  areMet(stamps: readonly number[]): boolean {
-    for (let i = 0; i < stamps.length; i += 2) if (!this.isMet(stamps[i], stamps[i + 1])) return false;
+  areMet(positions: readonly number[]): boolean {
+    for (let i = 0; i < positions.length; i += 2) if (!this.isMet(positions[i], positions[i + 1])) return false;
     return true;
   }
 
@@ -77,19 +77,19 @@ export class QuorumWaits implements CommitWait {
   }
 
   /** Some stamp will never be met, because the node has stopped leading. */
-  areLost(stamps: readonly number[]): boolean {
+  areLost(positions: readonly number[]): boolean {
     const { raft } = this.parts;
-    for (let i = 0; i < stamps.length; i += 2) {
-      const shard = stamps[i];
+    for (let i = 0; i < positions.length; i += 2) {
+      const shard = positions[i];
       const { mode } = shard >= 0 ? raft.regionOf(shard) : raft.regions[~shard >> 1];
-      if (mode <= MODE.deposed && !this.isMet(shard, stamps[i + 1])) return true;
+      if (mode <= MODE.deposed && !this.isMet(shard, positions[i + 1])) return true;
     }
     return false;
   }
 
   /** Replaces uncommitted replies with errors after a change of leader. */
-  withoutLost({ bytes, start, places, stamps }: HeldOutput): Buffer {
-    const isCommitted = stamps.every((shard, i) => i % 2 === 1 || shard < 0 || this.isMet(shard, stamps[i + 1]));
+  withoutLost({ bytes, start, places, positions }: HeldOutput): Buffer {
+    const isCommitted = positions.every((shard, i) => i % 2 === 1 || shard < 0 || this.isMet(shard, positions[i + 1]));
     const pieces: Buffer[] = [];
     let kept = 0;
     for (let i = 0; i < places.length; i += PLACE_WORDS) {

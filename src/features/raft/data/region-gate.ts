@@ -98,7 +98,7 @@ export class RegionGate {
     if (region.mode === MODE.leading) return true;
     return (
       (flags & CHANGING_FLAGS) === 0 &&
-      followerServes(this.raft, region, raftClient(session), session.server.steadyMs())
+      followerServes(this.raft, region, raftClient(session), session.server.uptimeMs())
     );
   }
 

@@ -170,7 +170,7 @@ export class RegionTasks {
       access.setState(STATE.raft, raft.count > 1 || mode !== MODE.leading);
       access.renewGeneration();
     });
-    access.ringWorkers();
+    access.wakeWorkers();
   }
 
   private skipRecords(shards: ShardRange): void {

@@ -93,7 +93,7 @@ export class RoundQueue {
 
   private applySlice(nowMs: number): void {
     const { host, access, doorbell, executor } = this.worker;
-    const endMs = host.clock.steadyMs() + SLICE_MS;
+    const endMs = host.clock.uptimeMs() + SLICE_MS;
     executor.latching.keepsPriority = false;
     while (this.orders.length > 0 && (access.stateBits() & STATE.snapshotFull) === 0) {
       const { id, bytes, ends, shards } = this.orders.peekFront()!;
@@ -103,7 +103,7 @@ export class RoundQueue {
         this.port.postMessage({ id });
         continue;
       }
-      if (host.clock.steadyMs() > endMs) return doorbell.ring();
+      if (host.clock.uptimeMs() > endMs) return doorbell.ring();
       const start = this.next === 0 ? 0 : ends[this.next - 1];
       const priority = ++this.attempts > ATTEMPTS_BEFORE_PRIORITY;
       if (!this.applier.apply(Buffer.from(bytes, start, ends[this.next] - start), shards, nowMs, priority)) {

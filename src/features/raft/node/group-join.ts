@@ -32,7 +32,7 @@ export async function joinGroup(
 ): Promise<{ group: GroupFacts; node: NodeId }> {
   const transport = transportOf(settings);
   const title = `Cannot join the group at ${settings.text('raft-join')}`;
-  const endMs = systemClock.steadyMs() + TIMEOUT_MS;
+  const endMs = systemClock.uptimeMs() + TIMEOUT_MS;
   for (let logged = ''; ; await pause(RETRY_MS)) {
     try {
       const { group, leader, seen } = await askMember(settings, transport);
@@ -45,7 +45,7 @@ export async function joinGroup(
       const { message, code } = error as NodeJS.ErrnoException;
       // a name with several addresses fails with a code alone
       const errorText = message || String(code);
-      if (error instanceof RaftStartError || systemClock.steadyMs() > endMs)
+      if (error instanceof RaftStartError || systemClock.uptimeMs() > endMs)
         throw new RaftStartError(`${title}: ${errorText}`);
       if (errorText !== logged) log(`${title} yet: ${(logged = errorText)}`);
     }

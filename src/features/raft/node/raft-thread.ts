@@ -5,7 +5,7 @@ import { redirectsByMoved } from '../../../config/settings-raft.ts';
 import { SettingsStore } from '../../../config/settings-store.ts';
 import { systemClock } from '../../../env/clock.ts';
 import { TlsSettingsError } from '../../../server/net/tls-material.ts';
-import { stackOf } from '../../../server/threads/source-places.ts';
+import { stackOf } from '../../../server/threads/source-locations.ts';
 import { StuckThreads } from '../../../server/worker/stuck-threads.ts';
 import { DamageError } from '../../../storage/files/damage.ts';
 import { ShardAccess } from '../../../storage/shard/shard-access.ts';
@@ -38,7 +38,7 @@ export class RaftThread implements RegionHost {
   readonly regions = new Regions(this);
   readonly network: NodeNetwork;
   readonly requests = new GroupRequests(this);
-  readonly nowMs = systemClock.steadyMs;
+  readonly nowMs = systemClock.uptimeMs;
   readonly random = Math.random;
   /** A thread of this process keeps clients waiting (rule "stuck workers"). */
   isStuck = false;

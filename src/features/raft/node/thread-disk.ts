@@ -72,9 +72,9 @@ export class ThreadDisk implements StoreDisk {
   }
 
   sync(fd: number, directory: string | null, done: Done): void {
-    const beganMs = systemClock.steadyMs();
+    const beganMs = systemClock.uptimeMs();
     const synced: Done = (error) => {
-      this.lastSyncMs = systemClock.steadyMs() - beganMs;
+      this.lastSyncMs = systemClock.uptimeMs() - beganMs;
       done(error);
     };
     if (this.isShort && this.lastSyncMs < FAST_SYNC_MS) this.blocking.sync(fd, directory, synced);

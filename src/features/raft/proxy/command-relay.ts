@@ -1,7 +1,7 @@
 /** Sees each command before the dispatcher does, and decides: it runs here, waits, goes to the leader, or gets MOVED. See README.md. */
 
 import type { Command } from '../../../engine/api/command.ts';
-import { areSynced, endStamps } from '../../../engine/api/journal-stamps.ts';
+import { areSynced, endPositions } from '../../../engine/api/journal-stamps.ts';
 import type { Session } from '../../../engine/api/session.ts';
 import { ANSWERED, LATER, RUN, type Verdict } from '../../../engine/api/verdict.ts';
 import { isPaused } from '../../../engine/dispatch/gate.ts';
@@ -83,7 +83,7 @@ export class CommandRelay implements Relay {
     const outcome = this.decide(session, client, command, args, bits);
     if (client === undefined || session.parked) return outcome;
     client.waitsSinceMs = 0;
-    client.stamps = null;
+    client.positions = null;
     if (outcome === RUN) client.requests.mayHaveChanged = true;
     return outcome;
   }
@@ -131,8 +131,8 @@ export class CommandRelay implements Relay {
       : this.sendAway(session, command, args, region);
   }
 
-  private mayFollow({ hasRoom, requests }: RelayedClient, region: number): boolean {
-    if (region === HERE || !hasRoom || this.regions.redirects) return false;
+  private mayFollow({ hasCapacity, requests }: RelayedClient, region: number): boolean {
+    if (region === HERE || !hasCapacity || this.regions.redirects) return false;
     const leader = this.leaderId(region);
     return leader !== NOBODY && leader !== ownId(this.raft) && leader === this.leaderId(requests.region);
   }
@@ -179,10 +179,10 @@ export class CommandRelay implements Relay {
     if (place === PLACE.token) {
       const { journals } = session.server;
       const client = this.clientOf(session);
-      client.stamps ??= endStamps(journals);
-      if (!areSynced(journals, client.stamps)) return client.park(args, POLL_MS);
+      client.positions ??= endPositions(journals);
+      if (!areSynced(journals, client.positions)) return client.park(args, POLL_MS);
       if (!this.knowsCommits(session, client)) return this.awaitLeader(session, command, args);
-      client.stamps = null;
+      client.positions = null;
     }
     const waits = place === PLACE.discovery && openRegions(this.raft).some(({ number }) => !this.hasLeader(number));
     return waits && this.mayWait(session, 'raft-wait') ? this.clientOf(session).park(args, RETRY_MS) : RUN;
@@ -244,7 +244,7 @@ export class CommandRelay implements Relay {
     if (raftClient(session).readMode !== READ_MODE.after || this.places[command.id] !== PLACE.data || !client.isNeutral)
       return false;
     if (((session.multi?.gateFlags(command) ?? command.flagBits) & CHANGES) !== 0) return false;
-    const ageMs = dataAgeMs(this.raft.regions[region], session.server.steadyMs());
+    const ageMs = dataAgeMs(this.raft.regions[region], session.server.uptimeMs());
     return (
       ageMs >= 0 &&
       ageMs <= this.worker.settings.number('raft-max-staleness') &&
@@ -266,7 +266,7 @@ export class CommandRelay implements Relay {
 
   private awaitLeader(session: Session, command: Command, args: Args): Verdict {
     const client = this.clientOf(session);
-    const nowMs = session.server.steadyMs();
+    const nowMs = session.server.uptimeMs();
     if (client.isBusy) return client.park(args);
     if (nowMs >= client.failsUntilMs) {
       if (this.mayWait(session, 'raft-wait')) return client.park(args, RETRY_MS);
@@ -277,7 +277,7 @@ export class CommandRelay implements Relay {
 
   private mayWait(session: Session, limit: 'raft-wait' | 'raft-max-staleness'): boolean {
     const client = this.clientOf(session);
-    const nowMs = session.server.steadyMs();
+    const nowMs = session.server.uptimeMs();
     client.waitsSinceMs ||= nowMs;
     return nowMs - client.waitsSinceMs < this.worker.settings.number(limit);
   }

@@ -120,7 +120,7 @@ export class LeaderRequests implements LinkEvents {
   private leaveFormer(leader: Member | null): void {
     if (this.queue.sent === 0) return this.ended(BROKEN);
     const { settings, server } = this.worker;
-    const nowMs = server.steadyMs();
+    const nowMs = server.uptimeMs();
     const graceMs = Math.max(
       MIN_GRACE_MS,
       settings.number('raft-election-timeout'),
@@ -144,7 +144,7 @@ export class LeaderRequests implements LinkEvents {
       return link.send(queue.takeUnsent());
     }
     if (queue.sent > 0) return;
-    const nowMs = worker.server.steadyMs();
+    const nowMs = worker.server.uptimeMs();
     // a handshake has its own limit, so that a short raft-wait does not end it
     if (link !== null) return;
     const isUntried = leader !== null && leader.id !== this.lastTried;

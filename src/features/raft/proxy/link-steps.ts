@@ -1,7 +1,7 @@
 /** The far end of a link: its session stands for a client of another member. link-protocol.ts lists the steps. */
 import { timingSafeEqual } from 'node:crypto';
 import { setClientName } from '../../../commands/connection/client-text.ts';
-import { clearTracking, NO_ROOM_FOR_PREFIXES } from '../../../commands/connection/client-tracking.ts';
+import { clearTracking, NO_CAPACITY_FOR_PREFIXES } from '../../../commands/connection/client-tracking.ts';
 import { isLocal } from '../../../engine/api/local-client.ts';
 import type { Session } from '../../../engine/api/session.ts';
 import { randomHex } from '../../../env/random.ts';
@@ -56,7 +56,7 @@ function adopt(session: Session, args: Args, reply: ReplyWriter): void {
   takeState(session, state);
   reply.resp = session.resp;
   if (takeTracking(session, state)) reply.ok();
-  else reply.error(NO_ROOM_FOR_PREFIXES);
+  else reply.error(NO_CAPACITY_FOR_PREFIXES);
 }
 
 /** The client gets no more than it would get if it connected to this node itself. */

@@ -115,7 +115,7 @@ export class MemberLink {
 
   private onBytes(bytes: number): boolean {
     const { input, scanner } = this;
-    if (this.isReady && scanner.knownBytes > (this.client.peer?.outputRoom ?? 0)) return this.closeClient();
+    if (this.isReady && scanner.knownBytes > (this.client.peer?.outputCapacity ?? 0)) return this.closeClient();
     if (input.buf !== null) input.append(readBuffer, 0, bytes, scanner.knownBytes);
     const buf = input.buf ?? readBuffer;
     const end = input.buf === null ? bytes : input.end;

@@ -32,7 +32,7 @@ export class RelayedClient implements Relayed {
   /** Until then commands do not wait: they were in the pipeline behind one that has waited in vain. */
   failsUntilMs = 0;
   /** The journal positions for which CLIENT TOKEN waits. */
-  stamps: number[] | null = null;
+  positions: number[] | null = null;
   private readonly worker: WorkerThread;
   private readonly session: Session;
   private readonly all: Map<Session, RelayedClient>;
@@ -131,7 +131,7 @@ export class RelayedClient implements Relayed {
       !isUsed &&
       this.isNeutral &&
       raftClient(session).relayed === this &&
-      this.worker.server.steadyMs() >= this.failsUntilMs
+      this.worker.server.uptimeMs() >= this.failsUntilMs
     )
       this.end();
   };
@@ -164,7 +164,7 @@ export class RelayedClient implements Relayed {
   // ---- requests
 
   /** Another request may follow those that are under way. */
-  get hasRoom(): boolean {
+  get hasCapacity(): boolean {
     return this.requests.queue.bytes < WINDOW_BYTES && !this.requests.awaitsState;
   }
 

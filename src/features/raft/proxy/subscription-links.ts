@@ -71,7 +71,7 @@ export class SubscriptionLinks {
     for (const member of others) {
       const mirror = mirrors.get(member.id) ?? { link: null, unconfirmed: 0, hasGap: false, retryMs: 0 };
       mirrors.set(member.id, mirror);
-      if (mirror.link !== null || this.worker.server.steadyMs() < mirror.retryMs) continue;
+      if (mirror.link !== null || this.worker.server.uptimeMs() < mirror.retryMs) continue;
       if (mirror.hasGap && !isReachable(raft, member.id)) continue;
       const state = { ...stateOf(this.session), resp: 3 as const, tracking: null };
       mirror.link = new MemberLink(this.worker, member, this.session, state, this.eventsOf(member, mirror));
@@ -119,7 +119,7 @@ export class SubscriptionLinks {
     mirror.link = null;
     mirror.unconfirmed = 0;
     mirror.hasGap = true;
-    mirror.retryMs = worker.server.steadyMs() + (refusal === null ? RETRY_MS : REFUSED_RETRY_MS);
+    mirror.retryMs = worker.server.uptimeMs() + (refusal === null ? RETRY_MS : REFUSED_RETRY_MS);
     session.peer?.flushPushes();
     if (refusal === null || !leadsAny(this.raft, member.id)) return this.onProgress();
     const line = Buffer.from(`-${refusal}\r\n`, 'latin1');

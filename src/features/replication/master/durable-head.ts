@@ -19,7 +19,7 @@ export interface DurableHeadParts {
 
 export class DurableHead {
   private readonly parts: DurableHeadParts;
-  private readonly synced = new SyncedOffset(0, (stamps) => this.isSynced(stamps));
+  private readonly synced = new SyncedOffset(0, (positions) => this.isSynced(positions));
 
   constructor(parts: DurableHeadParts) {
     this.parts = parts;
@@ -38,11 +38,11 @@ export class DurableHead {
   private readonly mustBeSynced = ({ enabled, shard }: Journal): boolean =>
     enabled && (this.parts.ctx.rules?.hasAlways === true || this.parts.durability.isAlways(shard));
 
-  private isSynced(stamps: number[]): boolean {
+  private isSynced(positions: number[]): boolean {
     const { durability } = this.parts;
-    if (areSynced(durability.journals, stamps)) return true;
+    if (areSynced(durability.journals, positions)) return true;
     // rule "register, then check again"
-    durability.awaitDurable(stamps);
-    return areSynced(durability.journals, stamps);
+    durability.awaitDurable(positions);
+    return areSynced(durability.journals, positions);
   }
 }

@@ -40,7 +40,7 @@ export class Failover {
     // two clients may have asked at the same time
     if (this.order !== null) return;
     this.order = order;
-    this.endMs = order.timeoutMs === 0 ? Number.POSITIVE_INFINITY : host.clock.steadyMs() + order.timeoutMs;
+    this.endMs = order.timeoutMs === 0 ? Number.POSITIVE_INFINITY : host.clock.uptimeMs() + order.timeoutMs;
     log.line('notice', 'FAILOVER requested: writes are paused until a replica has all changes');
     stream.failover = FAILOVER.waiting;
     await clientPause.hold(this);
@@ -58,7 +58,7 @@ export class Failover {
     const complete = order.candidates.find(({ client }) =>
       replicas.some((replica) => replica.client === client && replica.acked >= offset),
     );
-    const isLate = host.clock.steadyMs() >= this.endMs;
+    const isLate = host.clock.uptimeMs() >= this.endMs;
     if (complete !== undefined && !isMovingKeys) host.watch(this.handOver(complete.address, 'is synced'));
     else if (isLate && order.force) host.watch(this.handOver(order.candidates[0].address, 'time out exceeded'));
     else if (isLate) this.end('no replica had all changes in time');

@@ -20,7 +20,7 @@ export class FullSyncs {
   }
 
   add(replica: WaitingReplica): void {
-    this.waiting.push({ ...replica, sinceMs: this.parts.host.clock.steadyMs() });
+    this.waiting.push({ ...replica, sinceMs: this.parts.host.clock.uptimeMs() });
     this.tick();
   }
 
@@ -49,7 +49,7 @@ export class FullSyncs {
     const { host, settings } = this.parts;
     const enough = settings.number('repl-diskless-sync-max-replicas');
     if (enough !== 0 && this.waiting.length >= enough) return false;
-    return host.clock.steadyMs() - sinceMs < settings.number('repl-diskless-sync-delay') * 1000;
+    return host.clock.uptimeMs() - sinceMs < settings.number('repl-diskless-sync-delay') * 1000;
   }
 
   private async run(sync: FullSync): Promise<void> {

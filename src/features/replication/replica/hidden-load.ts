@@ -60,7 +60,7 @@ async function loadBy(acceptor: Acceptor, source: SyncSource, share: LoadShare):
   if ('errorText' in outcome && typeof source !== 'string') {
     // the others would wait for bytes that have no room in the pipe
     new BroadcastPipe(source).removeAll();
-    access.ringWorkers();
+    access.wakeWorkers();
   }
   return outcome;
 }

@@ -6,7 +6,7 @@ import { ReplyWriter } from '../../../resp/reply-writer.ts';
 import type { Acceptor } from '../../../server/main/acceptor.ts';
 import { placeOf } from '../../../server/persistence/data-directory.ts';
 import { isClaimed } from '../../../server/persistence/directory-claim.ts';
-import { savePlace } from '../../../server/persistence/saved-place.ts';
+import { savePosition } from '../../../server/persistence/saved-position.ts';
 import { newHistoryId } from '../../../storage/backlog/history-id.ts';
 import type { StreamLog } from '../../../storage/backlog/stream-log.ts';
 import { JournalControl } from '../../../storage/journal/journal-control.ts';
@@ -25,7 +25,7 @@ export function saveHistory({ settings, access, memory, stream, log }: Acceptor)
     (access.stateBits() & LOADING_BITS) === 0;
   if (place === null || !hasAllData || !isClaimed(access.process, home)) return;
   try {
-    savePlace(home, memory.journal, place);
+    savePosition(home, memory.journal, place);
   } catch (error) {
     log.line('warning', `The replication offset cannot be saved: ${(error as Error).message}`);
   }
@@ -33,7 +33,7 @@ export function saveHistory({ settings, access, memory, stream, log }: Acceptor)
 
 /** At the start, under all latches, when the data is loaded: takes the role, and the place that the files name. */
 export function resumeHistory({ host, settings, access, memory, stream, dataDirectory }: Acceptor): void {
-  const place = dataDirectory.streamPlace;
+  const place = dataDirectory.streamPosition;
   switchRole(settings, access, stream);
   if (place === null) return;
   adoptHistory(access, stream, place);
@@ -55,8 +55,8 @@ function removeExpired(ks: Keyspace, stream: StreamLog, nowMs: number): number {
   const record = new ReplyWriter();
   let count = 0;
   for (let db = 0; db < ks.databases; db++) {
-    for (; ks.deadlines.firstDeadline(db) <= nowMs; count++) {
-      const h = ks.deadlines.firstEntry(db);
+    for (; ks.expiries.firstExpiry(db) <= nowMs; count++) {
+      const h = ks.expiries.firstEntry(db);
       ks.key(h);
       record.rewind(0);
       record.array(2);

@@ -38,7 +38,7 @@ export class MasterClient {
     this.applyErrors = applyErrors;
     this.resume = resume;
     this.offset = log.headNow();
-    this.synced = new SyncedOffset(-1, (stamps) => areSynced(worker.durability.journals, stamps));
+    this.synced = new SyncedOffset(-1, (positions) => areSynced(worker.durability.journals, positions));
     const session = (this.session = openSession(worker, socket));
     this.commands = new MasterCommands({
       ...{ executor, transactions: dispatcher.transactions, scripting, evictor, reply, log, session },
@@ -91,7 +91,7 @@ export class MasterClient {
     const { socket, commands, worker } = this;
     const { clock } = worker.host;
     this.session.nowMs = worker.readClock();
-    const beganMs = clock.steadyMs();
+    const beganMs = clock.uptimeMs();
     const bytes = commands.run(socket.unread(), beganMs + turnMs - this.spentMs);
     socket.use(bytes);
     socket.frameBytes = commands.reader.needBytes;
@@ -104,7 +104,7 @@ export class MasterClient {
       throw new LinkError(commands.reader.error);
     }
     // one iteration of the event loop brings many reads, so their times add up
-    this.spentMs += clock.steadyMs() - beganMs;
+    this.spentMs += clock.uptimeMs() - beganMs;
     if (this.spentMs >= turnMs || commands.stop === STOP.time) worker.host.soon(this.nextTurn);
     return commands.stop === STOP.input;
   }

@@ -158,8 +158,8 @@ export class MasterCommands implements OwingClient {
       const outcome = this.runPipeline(input);
       if (this.errors.hasStopped) return STOP.failed;
       if (outcome === BUSY) return STOP.waiting;
-      evictor.makeRoom();
-      if (outcome !== DONE || session.server.steadyMs() > this.endMs) return STOP.time;
+      evictor.ensureCapacity();
+      if (outcome !== DONE || session.server.uptimeMs() > this.endMs) return STOP.time;
     }
     return STOP.input;
   }
@@ -280,7 +280,7 @@ export class MasterCommands implements OwingClient {
     this.running = null;
     if (outcome !== DONE) return outcome;
     session.lastCommand = command.id;
-    // the pings of an idle master do not end the rest of its replica (src/server/threads/rest.ts)
+    // the pings of an idle master do not end the rest of its replica (src/server/threads/idle-mode.ts)
     if (command.fullName !== 'ping') executor.ctx.counters[COUNTER.commandsProcessed]++;
     countCall(server, command, reply, mark, false);
     if (server.pushes.log.anyMonitor) feedMonitors(server.pushes.log, session, command, args);
@@ -313,7 +313,7 @@ export class MasterCommands implements OwingClient {
     while (!build.isDone) {
       if (continueBuild(executor, build, this.wantsPriority) === BUSY) return BUSY;
       this.attempts = 0;
-      if (session.server.steadyMs() > this.endMs) return GATE;
+      if (session.server.uptimeMs() > this.endMs) return GATE;
     }
     executor.ctx.build = build;
     const outcome = executor.executeWaiting(command, args, reply, session.db, false, this.wantsPriority);

@@ -4,7 +4,7 @@ import type { SettingsStore } from '../../../config/settings-store.ts';
 import { newHistoryId } from '../../../storage/backlog/history-id.ts';
 import { LINK } from '../../../storage/backlog/replication-memory.ts';
 import type { StreamLog } from '../../../storage/backlog/stream-log.ts';
-import type { StreamPlace } from '../../../storage/backlog/stream-place.ts';
+import type { StreamPosition } from '../../../storage/backlog/stream-place.ts';
 import type { ShardAccess } from '../../../storage/shard/shard-access.ts';
 import { NOTIFY, PROCESS, STATE } from '../../../storage/shard/shared-memory.ts';
 import { switchFeed } from '../feed/feed-switch.ts';
@@ -24,7 +24,7 @@ export function switchRole(settings: SettingsStore, access: ShardAccess, stream:
 }
 
 /** Called under all latches: the data is that of `place`, and the stream goes on from there. */
-export function adoptHistory(access: ShardAccess, stream: StreamLog, place: StreamPlace): void {
+export function adoptHistory(access: ShardAccess, stream: StreamLog, place: StreamPosition): void {
   stream.adopt(place);
   Atomics.or(access.process, PROCESS.notify, NOTIFY.stream);
 }

@@ -9,7 +9,7 @@ import { LinkError } from './master-socket.ts';
 
 const PIPE_BYTES = 4 * 2 ** 20;
 /** Masters send small pieces, and to wake all workers costs more than to load one. */
-const RING_EVERY_BYTES = 128 * 1024;
+const WAKE_EVERY_BYTES = 128 * 1024;
 
 export interface SnapshotTarget {
   /** Returns how many bytes it took. The worker's doorbell rings when it takes more. Throws LinkError. */
@@ -50,9 +50,9 @@ export class SnapshotTargets {
     this.pipe ??= createPipeMemory(readers, PIPE_BYTES);
     const pipe = new BroadcastPipe(this.pipe);
     let unannounced = 0;
-    const ringReaders = (): void => {
+    const wakeReaders = (): void => {
       unannounced = 0;
-      for (let worker = 0; worker < readers; worker++) access.ringWorker(worker);
+      for (let worker = 0; worker < readers; worker++) access.wakeWorker(worker);
     };
     pipe.reset();
     load(this.pipe);
@@ -62,16 +62,16 @@ export class SnapshotTargets {
         // a write stops at the end of the ring
         count += pipe.write(bytes, count);
         unannounced += count;
-        if (unannounced >= RING_EVERY_BYTES) ringReaders();
+        if (unannounced >= WAKE_EVERY_BYTES) wakeReaders();
         return count;
       },
       complete: () => {
         pipe.end();
-        ringReaders();
+        wakeReaders();
       },
       abandon: () => {
         pipe.removeAll();
-        ringReaders();
+        wakeReaders();
       },
     };
   }

@@ -62,7 +62,7 @@ function placeDataSet(
     // the old files are closed: no change is made until JournalRenewal has written new ones
     const control = new JournalControl(journal);
     control.reportSyncFailure(0, errnoOf(error));
-    control.ringJournalThread();
+    control.wakeJournalThread();
     return [];
   }
 }

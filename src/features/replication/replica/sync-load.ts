@@ -4,9 +4,9 @@ import { BroadcastPipe } from '../../../../native-free-shm/broadcast-pipe.ts';
 import { DamageError, UnknownDataError } from '../../../storage/files/damage.ts';
 import type { SumShare } from '../../../storage/files/rdb-input.ts';
 import {
+  FileTooLargeError,
   type LoadSteps,
   loadSteps,
-  NoRoomForFileError,
   type RdbLoaded,
   type RdbLoadParts,
   rdbLoadSteps,
@@ -23,7 +23,7 @@ export interface SyncLoadParts extends RdbLoadParts {
   reader: number;
   /** Frees the memory of dropped keys before the load. */
   freesFirst: boolean;
-  ringWorker: (worker: number) => void;
+  wakeWorker: (worker: number) => void;
 }
 
 /** A snapshot that cannot be loaded is an outcome, not an error: the server goes on. */
@@ -36,7 +36,7 @@ export function* syncLoadSteps(source: SyncSource, given: SyncLoadParts): LoadSt
       typeof source === 'string' ? rdbLoadSteps(source, parts) : pipeSteps(new BroadcastPipe(source), parts);
     return { loaded: yield* steps, libraries };
   } catch (error) {
-    const isKnown = error instanceof DamageError || error instanceof NoRoomForFileError;
+    const isKnown = error instanceof DamageError || error instanceof FileTooLargeError;
     if (!isKnown && !(error instanceof Error && 'syscall' in error)) throw error;
     return { errorText: error.message, cause: causeOf(error) };
   }
@@ -45,11 +45,11 @@ export function* syncLoadSteps(source: SyncSource, given: SyncLoadParts): LoadSt
 function causeOf(error: Error): SyncFailure['cause'] {
   if (error instanceof PipeCutError) return 'cut';
   if (error instanceof EntryTooLargeError) return 'large';
-  return error instanceof UnknownDataError || error instanceof NoRoomForFileError ? 'unsupported' : 'other';
+  return error instanceof UnknownDataError || error instanceof FileTooLargeError ? 'unsupported' : 'other';
 }
 
 function* pipeSteps(pipe: BroadcastPipe, parts: SyncLoadParts): LoadSteps<RdbLoaded> {
-  const reader = new RdbPipeReader(pipe, parts.reader, parts.sumShare, () => parts.ringWorker(0));
+  const reader = new RdbPipeReader(pipe, parts.reader, parts.sumShare, () => parts.wakeWorker(0));
   const loaded = yield* loadSteps(reader, parts);
   while (!reader.endsHere()) yield WAITS;
   return loaded;

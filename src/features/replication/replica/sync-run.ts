@@ -95,7 +95,7 @@ export class SyncRun {
     const { access } = this.acceptor;
     this.timeout?.close();
     access.setState(STATE.briefLoad, false);
-    access.ringWorkers();
+    access.wakeWorkers();
   }
 
   private async replaceData(): Promise<SyncFailure | null> {

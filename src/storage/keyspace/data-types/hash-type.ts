@@ -4,7 +4,7 @@ import { HASH_ENCODING, Hashes } from '../../types/hash-value.ts';
 import type { RdbReader } from '../../types/rdb-reader.ts';
 import type { RdbWriter } from '../../types/rdb-writer.ts';
 import type { CopyBuilder, DataType, StructureWriter } from '../data-type.ts';
-import { NO_DEADLINE, TYPE_HASH } from '../entry.ts';
+import { NO_EXPIRY, TYPE_HASH } from '../entry.ts';
 import type { Keyspace } from '../keyspace.ts';
 import { readHashFields, readPairs, readRdbHash } from '../rdb-hash-reader.ts';
 import { RdbHashWriter } from '../rdb-hash-writer.ts';
@@ -12,21 +12,21 @@ import { RDB_TYPE } from '../rdb-types.ts';
 import { DIGEST_BYTES, mixInto, xorInto } from '../value-digest.ts';
 import { COMPACT, writeCompactList } from './compact-value.ts';
 
-const FIELD_DEADLINE_MARK = Buffer.from('!!hexpire!!', 'latin1');
+const FIELD_EXPIRY_MARK = Buffer.from('!!hexpire!!', 'latin1');
 /** The forms that are one string. */
 const PACKED: readonly number[] = [
   RDB_TYPE.hashZipmap,
   RDB_TYPE.hashZiplist,
   RDB_TYPE.hashListpack,
-  RDB_TYPE.hashListpackWithPlainDeadlines,
+  RDB_TYPE.hashListpackWithPlainExpiries,
 ];
 /** The forms that large hashes have. */
-const LARGE_FORMS: readonly number[] = [RDB_TYPE.hash, RDB_TYPE.hashWithDeadlines, RDB_TYPE.hashOfValkey];
+const LARGE_FORMS: readonly number[] = [RDB_TYPE.hash, RDB_TYPE.hashWithExpiries, RDB_TYPE.hashOfValkey];
 
 export const HASH_TYPE: DataType = {
   id: TYPE_HASH,
   name: 'hash',
-  rdbTypes: [...PACKED, ...LARGE_FORMS, RDB_TYPE.hashListpackWithDeadlines, RDB_TYPE.hashWithPlainDeadlines],
+  rdbTypes: [...PACKED, ...LARGE_FORMS, RDB_TYPE.hashListpackWithExpiries, RDB_TYPE.hashWithPlainExpiries],
   open: (arena, hasher, limits) => new Hashes(arena, hasher, limits),
   writer: hashWriter,
   read(rdbType, from, sink) {
@@ -48,7 +48,7 @@ function hashWriter(blocks: BlockView, out: RdbWriter): StructureWriter {
   return {
     rdbType(_root, encoding, { forStock }) {
       if (encoding === COMPACT) return RDB_TYPE.hashListpack;
-      return encoding === HASH_ENCODING.timed && !forStock ? RDB_TYPE.hashWithDeadlines : RDB_TYPE.hash;
+      return encoding === HASH_ENCODING.timed && !forStock ? RDB_TYPE.hashWithExpiries : RDB_TYPE.hash;
     },
     begin(root, encoding, { forStock }) {
       if (encoding === COMPACT) writeCompactList(compact, out, root);
@@ -60,9 +60,9 @@ function hashWriter(blocks: BlockView, out: RdbWriter): StructureWriter {
 }
 
 function skipHash(rdbType: number, from: RdbReader): void {
-  if (rdbType === RDB_TYPE.hashWithDeadlines || rdbType === RDB_TYPE.hashListpackWithDeadlines) from.millis();
-  if (rdbType === RDB_TYPE.hashListpackWithDeadlines || PACKED.includes(rdbType)) return from.skipString();
-  const beginsWithExpiry = rdbType === RDB_TYPE.hashWithDeadlines || rdbType === RDB_TYPE.hashWithPlainDeadlines;
+  if (rdbType === RDB_TYPE.hashWithExpiries || rdbType === RDB_TYPE.hashListpackWithExpiries) from.millis();
+  if (rdbType === RDB_TYPE.hashListpackWithExpiries || PACKED.includes(rdbType)) return from.skipString();
+  const beginsWithExpiry = rdbType === RDB_TYPE.hashWithExpiries || rdbType === RDB_TYPE.hashWithPlainExpiries;
   for (let left = from.length(); left > 0; left--) {
     if (beginsWithExpiry) from.length();
     from.skipStrings(2);
@@ -96,7 +96,7 @@ function addHash(digest: Buffer, ks: Keyspace, h: number): void {
     mixInto(element, hashes.fBuf.subarray(hashes.fStart, hashes.fEnd));
     hashes.loadValue(hashes.at);
     mixInto(element, hashes.vBuf.subarray(hashes.vStart, hashes.vEnd));
-    if (hashes.deadlineAt(hashes.at) !== NO_DEADLINE) xorInto(element, FIELD_DEADLINE_MARK);
+    if (hashes.expiryAt(hashes.at) !== NO_EXPIRY) xorInto(element, FIELD_EXPIRY_MARK);
     xorInto(digest, element);
   }
 }

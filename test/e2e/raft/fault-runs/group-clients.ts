@@ -54,8 +54,8 @@ export class GroupClients {
 
   private get usable(): Pool[] {
     const nowMs = performance.now();
-    const hasRoom = ({ open, nextMs }: Pool) => open < CROWD || (open < MAX_OPEN && nowMs >= nextMs);
-    return this.pools.filter((pool) => pool.machine.isUp && hasRoom(pool));
+    const hasCapacity = ({ open, nextMs }: Pool) => open < CROWD || (open < MAX_OPEN && nowMs >= nextMs);
+    return this.pools.filter((pool) => pool.machine.isUp && hasCapacity(pool));
   }
 
   /** Runs `work` on a connection to some machine, in a linearizable read mode or in `mode`. Undefined: there was no connection. */

@@ -9,7 +9,7 @@ function steppingServer(stepMs: number, settings: Record<string, string> = {}) {
   let now = 1;
   let looks = 0;
   const server = new InProcess({ settings });
-  server.steadyMs = () => {
+  server.uptimeMs = () => {
     looks++;
     return (now += stepMs);
   };
@@ -43,7 +43,7 @@ describe('timing of commands', () => {
     const { server } = steppingServer(0.9);
     for (let i = 0; i < 16; i++) server.run('GET', 'k');
     let now = 1;
-    server.steadyMs = () => (now += 0.003);
+    server.uptimeMs = () => (now += 0.003);
     for (let i = 0; i < 256; i++) server.run('GET', 'k');
     // 16 calls of 900 µs, each for itself, and one of 3 µs for 256
     expect(server.run('INFO', 'commandstats')).toContain(`cmdstat_get:calls=272,usec=${16 * 900 + 256 * 3},`);
@@ -89,7 +89,7 @@ describe('timing of commands', () => {
     server.run('GET', 'k');
     expect(server.run('SLOWLOG', 'LEN')).toBe(':0\r\n');
     server.run('CONFIG', 'SET', 'slowlog-log-slower-than', '-1');
-    server.steadyMs = () => performance.now() * 1000;
+    server.uptimeMs = () => performance.now() * 1000;
     server.run('GET', 'k');
     expect(server.run('SLOWLOG', 'LEN')).toBe(':0\r\n');
   });
@@ -97,7 +97,7 @@ describe('timing of commands', () => {
   it('notes a slow quick command that was alone in its segment, and times all after one that was not', () => {
     const { server } = steppingServer(0);
     let now = 1;
-    server.steadyMs = () => now;
+    server.uptimeMs = () => now;
     for (let i = 0; i < 17; i++) server.run('GET', 'k');
     const { timing, session } = server;
     const get = COMMANDS.byName('get')!.id;
@@ -112,9 +112,9 @@ describe('timing of commands', () => {
     timing.closeSegment(3, get, Args.of('get', 'any'), session);
     expect(server.server.slowLog.length()).toBe(1);
     timing.openSegment(3);
-    server.steadyMs = () => (now += 15);
+    server.uptimeMs = () => (now += 15);
     server.run('GET', 'met');
-    server.steadyMs = () => now;
+    server.uptimeMs = () => now;
     timing.closeSegment(4, get, Args.of('get', 'met'), session);
     expect(server.server.slowLog.newest(1)[0].args).toEqual(['GET', 'met']);
     // ten seconds later it samples again
@@ -122,7 +122,7 @@ describe('timing of commands', () => {
     timing.openSegment(4);
     timing.closeSegment(4, -1, Args.of('get'), session);
     server.run('GET', 'k');
-    server.steadyMs = () => (now += 15);
+    server.uptimeMs = () => (now += 15);
     server.run('GET', 'unseen');
     expect(server.server.slowLog.length()).toBe(2);
   });
@@ -130,7 +130,7 @@ describe('timing of commands', () => {
   it('counts the time of a command for the shards that it held', () => {
     let now = 1;
     const server = new InProcess({ shards: 2 });
-    server.steadyMs = () => (now += 0.003);
+    server.uptimeMs = () => (now += 0.003);
     const busy = () => [0, 1].map((shard) => Math.round(server.server.shardLoads.busyMicros(shard)));
     // 'b' and 'a' are keys of different halves of the slots
     for (let i = 0; i < 16; i++) server.run('GET', 'b');

@@ -108,7 +108,7 @@ describe('between workers', () => {
     rig.outside.latches[0].release();
     rig.poll();
     expect(client.replies.at(-1)).toMatch(/^\*2/);
-    expect(client.stamps).toEqual([0, 1]);
+    expect(client.positions).toEqual([0, 1]);
   });
 });
 

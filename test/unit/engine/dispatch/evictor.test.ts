@@ -124,7 +124,7 @@ describe('at maxmemory', () => {
     server.access.snapshots[0].begin();
     server.run('CONFIG', 'SET', 'maxmemory', used(server) - MIB);
     server.run('PING');
-    for (let i = 0; i < 100; i++) server.evictor.makeRoom();
+    for (let i = 0; i < 100; i++) server.evictor.ensureCapacity();
     expect(server.run('SET', 'new', 'x')).toBe('+OK\r\n');
     expect(server.run('EXISTS', 'large')).toBe(':0\r\n');
     // samples of five keys may miss the large one at first

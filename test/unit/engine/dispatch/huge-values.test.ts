@@ -79,7 +79,7 @@ function freeInSteps(server: InProcess): number {
 
 /** ShardMaintenance whose ticks are one slice each. */
 function upkeepOf(server: InProcess): ShardMaintenance {
-  let steadyMs = 0;
+  let uptimeMs = 0;
   return new ShardMaintenance({
     ctx: server.parts().executor.ctx,
     time: server.parts().executor.time,
@@ -90,7 +90,7 @@ function upkeepOf(server: InProcess): ShardMaintenance {
     process: server.access.process,
     args: new Args(),
     reply: new ReplyWriter(),
-    steadyMs: () => (steadyMs += 0.6),
+    uptimeMs: () => (uptimeMs += 0.6),
   });
 }
 

@@ -75,9 +75,9 @@ describe('a long value that is answered', () => {
     one.send(a, 'SET', 'k', OLD);
     const copy = onCopy(one, 'out', () => {
       expect(two.send(b, ...command)).toMatch(/^[:+*]/);
-      const room = two.access.spaces[0];
-      while (room.freeDropped(1000));
-      room.arena.freeOrphans();
+      const capacity = two.access.spaces[0];
+      while (capacity.freeDropped(1000));
+      capacity.arena.freeOrphans();
       // whoever gets freed memory writes into it
       for (let i = 0; i < 4; i++) two.send(b, 'SET', `other${i}`, 'x'.repeat(LONG));
     });

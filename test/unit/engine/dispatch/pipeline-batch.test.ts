@@ -194,7 +194,7 @@ describe('commands under one latch', () => {
     server.run('SLOWLOG', 'RESET');
     let clockMs = 1000;
     // each reading of the clock is 4.5 µs later
-    server.steadyMs = () => (clockMs += 0.0045);
+    server.uptimeMs = () => (clockMs += 0.0045);
     pipelines.send(
       Array.from({ length: 16 }, (_, i) => ['LRANGE', `list ${i}`, '0', '-1']),
       undefined,

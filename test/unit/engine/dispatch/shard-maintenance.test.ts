@@ -22,7 +22,7 @@ function setup(stepMs: number, owns: (shard: number) => boolean, isAbandoned: (s
   for (let shard = 0; shard < SHARDS; shard++)
     for (let n = 0; n < KEYS; n++) worker.send(client, 'SET', rig.keyOf(shard, n), 'v', 'PX', '10');
   rig.nowMs += 20;
-  let steadyMs = 0;
+  let uptimeMs = 0;
   const maintenance = new ShardMaintenance({
     ctx: worker.executor.ctx,
     time: worker.executor.time,
@@ -33,7 +33,7 @@ function setup(stepMs: number, owns: (shard: number) => boolean, isAbandoned: (s
     process: worker.access.process,
     args: new Args(),
     reply: worker.reply,
-    steadyMs: () => (steadyMs += stepMs),
+    uptimeMs: () => (uptimeMs += stepMs),
   });
   return { rig, worker, maintenance };
 }
@@ -69,13 +69,13 @@ test('the earliest deadline of the owned shards is known', () => {
     (shard) => shard === 1,
     () => false,
   );
-  expect(it.maintenance.nextDeadline()).toBe(it.rig.nowMs - 10);
+  expect(it.maintenance.nextExpiry()).toBe(it.rig.nowMs - 10);
   it.maintenance.tick(it.rig.nowMs);
-  expect(it.maintenance.nextDeadline()).toBe(Number.POSITIVE_INFINITY);
+  expect(it.maintenance.nextExpiry()).toBe(Number.POSITIVE_INFINITY);
   const client = it.worker.connect();
   it.worker.send(client, 'HSET', it.rig.keyOf(1, 0), 'f', 'v');
   it.worker.send(client, 'HPEXPIRE', it.rig.keyOf(1, 0), '500', 'FIELDS', '1', 'f');
-  expect(it.maintenance.nextDeadline()).toBe(it.rig.nowMs + 500);
+  expect(it.maintenance.nextExpiry()).toBe(it.rig.nowMs + 500);
 });
 
 test('shards of others are left alone, unless their owner does not come round', () => {

@@ -19,7 +19,7 @@ function maintain(rig: WorkerRig): void {
   const [{ access, executor, reply }] = rig.workers;
   const { ctx, time } = executor;
   const maintenance = new ShardMaintenance({
-    ...{ ...access, ctx, time, args: ctx.args, reply, steadyMs: rig.steadyMs },
+    ...{ ...access, ctx, time, args: ctx.args, reply, uptimeMs: rig.uptimeMs },
     owns: () => true,
     isAbandoned: () => false,
   });
@@ -137,8 +137,8 @@ describe('a follower whose clock has expired a key, and then goes back', () => {
   /** All keys are in one shard. */
   function pair() {
     const [leader, follower] = [new DataRig(MODE.leading), new DataRig(MODE.following)];
-    const time = { steadyMs: 0 };
-    follower.rig.steadyMs = () => time.steadyMs;
+    const time = { uptimeMs: 0 };
+    follower.rig.uptimeMs = () => time.uptimeMs;
     raftClient(follower.client.session).readMode = READ_MODE.after;
     for (const key of ['b', '{b}2']) leader.send('SET', key, 'v', 'PX', 1000);
     follower.apply(leader.cut());
@@ -151,13 +151,13 @@ describe('a follower whose clock has expired a key, and then goes back', () => {
 
   test('hides it while the leader deletes, and shows it when the leader has stopped', () => {
     const { leader, follower, time } = pair();
-    time.steadyMs += DELETION_TIMEOUT_MS - 1;
+    time.uptimeMs += DELETION_TIMEOUT_MS - 1;
     leader.send('DEL', '{b}2');
     follower.apply(leader.cut());
-    time.steadyMs += DELETION_TIMEOUT_MS - 1;
+    time.uptimeMs += DELETION_TIMEOUT_MS - 1;
     maintain(follower.rig);
     expect(follower.send('GET', 'b')).toBe(NIL);
-    time.steadyMs++;
+    time.uptimeMs++;
     expect(follower.send('GET', 'b')).toBe(V);
     expect(follower.cut()).toBeNull();
   });

@@ -35,7 +35,7 @@ class World {
       headers: this.worker.access.headers,
       process: this.worker.access.process,
     },
-    ...{ owns: () => true, isAbandoned: () => false, steadyMs: () => 0 },
+    ...{ owns: () => true, isAbandoned: () => false, uptimeMs: () => 0 },
   });
 
   constructor(isOn = true) {
@@ -73,7 +73,7 @@ class World {
       const h = ks.find(db, ks.hasher.hash(key, 0, key.length), key, 0, key.length);
       if (h === 0) return '';
       const { buf, pos } = payloadOf(ks, h, false);
-      return `${ks.deadlineOf(h)} ${buf.toString('latin1', 0, pos)}`;
+      return `${ks.expiryOf(h)} ${buf.toString('latin1', 0, pos)}`;
     });
     return contents.join('|');
   }

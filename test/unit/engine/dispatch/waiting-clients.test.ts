@@ -72,7 +72,7 @@ test('the reply is stamped with the shard whose effect it shows', () => {
   const client = waiting(two, 'BLPOP', rig.keyOf(1), 0);
   one.send(one.connect(), 'RPUSH', rig.keyOf(1), 'a');
   answerOf(client);
-  expect(client.stamps).toEqual([1]);
+  expect(client.positions).toEqual([1]);
 });
 
 test('keys in several shards: one element each, and the other key has no waiter any more', () => {
@@ -146,7 +146,7 @@ test('a move to another shard takes both latches', () => {
   const popper = waiting(two, 'BLPOP', to, 0);
   one.send(one.connect(), 'RPUSH', from, 'x');
   expect(answerOf(mover)).toBe('$1\r\nx\r\n');
-  expect(mover.stamps).toEqual([0, 1]);
+  expect(mover.positions).toEqual([0, 1]);
   expect(answerOf(popper)).toBe(bulks(to, 'x'));
   expect(rig.outside.latches.map((latch) => latch.holder())).toEqual([0, 0]);
 });
@@ -229,10 +229,10 @@ test('the time of a served command is that of the unit that served it, on whatev
   const client = waiting(two, 'BLPOP', rig.keyOf(0), 0);
   const timed = waiting(two, 'BLPOP', rig.keyOf(1), 1);
   // each look at the clock finds it 20 ms later; the default threshold is 10
-  rig.steadyMs = () => (now += 20);
+  rig.uptimeMs = () => (now += 20);
   one.send(one.connect(), 'RPUSH', rig.keyOf(0), 'a');
   expect(answerOf(client)).toBe(bulks(rig.keyOf(0), 'a'));
-  rig.steadyMs = () => now;
+  rig.uptimeMs = () => now;
   rig.nowMs += 1000;
   two.blocked.expire();
   expect(timed.replies).toEqual(['*-1\r\n']);
@@ -391,7 +391,7 @@ test('what waiters had in shared memory is given back', () => {
 /** The clock goes on by this with each look, so that turns that end by time end after the same work on every machine. */
 function tickingClock(): void {
   let nowMs = 0;
-  rig.steadyMs = () => (nowMs += 0.1);
+  rig.uptimeMs = () => (nowMs += 0.1);
 }
 
 test('a client that waited for many keys goes in steps: others are served meanwhile', () => {

@@ -30,7 +30,7 @@ test('waits for a busy latch and holds none meanwhile', () => {
   rig.outside.latches[1].release();
   rig.poll();
   expect(client.replies.at(-1)).toBe('*2\r\n+OK\r\n:1\r\n');
-  expect(client.stamps).toEqual([0, 1]);
+  expect(client.positions).toEqual([0, 1]);
   expect(worker.send(client, 'GET', rig.keyOf(0))).toBe('$1\r\n1\r\n');
 });
 

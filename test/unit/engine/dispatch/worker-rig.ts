@@ -133,7 +133,7 @@ export class RigClient {
   readonly replies: string[] = [];
   readonly pushes: string[] = [];
   /** Shards that the last reply was stamped with. */
-  stamps: number[] = [];
+  positions: number[] = [];
   /** By shard: the journal position that the last reply shows; 0: none. */
   shown: number[] = [];
   /** How often a parked command turned out to wait in blocking. */
@@ -149,7 +149,7 @@ export class RigClient {
       complete: (bytes) => {
         this.session.parked = false;
         this.shown = worker.shown();
-        this.stamps = worker.takeTouched();
+        this.positions = worker.takeTouched();
         this.replies.push(bytes.toString('latin1'));
       },
       waits: () => {
@@ -160,7 +160,7 @@ export class RigClient {
       flushPushes() {},
       stream: () => true,
       unsentBytes: 0,
-      outputRoom: Number.POSITIVE_INFINITY,
+      outputCapacity: Number.POSITIVE_INFINITY,
       closeOverOutput() {},
       endAfterOutput() {},
       passOn() {},
@@ -199,14 +199,14 @@ export class RigWorker {
       worker,
       workers: options.workers,
       hashKey: HASH_KEY,
-      ringWorker() {},
+      wakeWorker() {},
       isOpen: () => true,
       byId: () => null,
       noteAllChanges() {},
     });
     // what takes more than a turn is left for the test to go on with
     const cleanup = new DeferredCleanup(
-      () => rig.steadyMs(),
+      () => rig.uptimeMs(),
       () => {},
     );
     const scripting = new ScriptRuntime(
@@ -215,7 +215,7 @@ export class RigWorker {
         new CompiledEngine({
           host: this.dispatcher.scripts,
           version: REDIS_VERSION,
-          steadyMs: () => rig.steadyMs(),
+          uptimeMs: () => rig.uptimeMs(),
         }),
       () => {},
     );
@@ -228,7 +228,7 @@ export class RigWorker {
         features: {},
         commands: COMMANDS,
         scripting,
-        steadyMs: () => rig.steadyMs(),
+        uptimeMs: () => rig.uptimeMs(),
         thread,
         control: { log() {}, logAt() {}, stuckError: () => null },
         pushes,
@@ -272,7 +272,7 @@ export class RigWorker {
       random32: () => rig.random32(),
       nowMs: () => rig.nowMs,
       monotonicMs: () => rig.nowMs,
-      steadyMs: () => rig.steadyMs(),
+      uptimeMs: () => rig.uptimeMs(),
       scheduleBlocked() {},
       awaitJournal() {},
       fail: (error) => {
@@ -287,7 +287,7 @@ export class RigWorker {
         from: rings.map((row, from) =>
           from === worker ? null : new RingReader(row[worker], bells[FIRST_WORKER + from], options.maxMessageBytes),
         ),
-        ringSelf() {},
+        wakeSelf() {},
       },
     });
     this.raft = rig.raftMemory && new RaftPlacement(new RaftWords(rig.raftMemory), made);
@@ -327,7 +327,7 @@ export class RigWorker {
       return null;
     }
     client.shown = this.shown();
-    client.stamps = this.takeTouched();
+    client.positions = this.takeTouched();
     const text = this.reply.buf.toString('latin1', 0, this.reply.pos);
     this.reply.rewind(0);
     client.replies.push(text);
@@ -363,7 +363,7 @@ export class WorkerRig {
   readonly slotTable: SlotTable | null;
   nowMs = 1_700_000_000_000;
   /** What commands are timed with. */
-  steadyMs: () => number = () => performance.now();
+  uptimeMs: () => number = () => performance.now();
   private seed = 1;
 
   constructor(options: RigOptions = {}) {

@@ -56,15 +56,15 @@ describe('the event log', () => {
     const rung: number[] = [];
     const [first, second] = [open(memory, 0, rung), open(memory, 1)];
     append(first, 'x');
-    first.ringListeners();
+    first.wakeListeners();
     expect(rung).toEqual([]);
     second.want(WANT.subscriptions, true);
     second.want(WANT.subscriptions, true);
     expect([first.wanted(WANT.subscriptions), first.wanted(WANT.tracking)]).toEqual([true, false]);
     append(first, 'y');
     append(first, 'z');
-    first.ringListeners();
-    first.ringListeners();
+    first.wakeListeners();
+    first.wakeListeners();
     expect(rung).toEqual([1]);
     second.want(WANT.subscriptions, false);
     expect([first.wanted(WANT.subscriptions), second.listening]).toEqual([false, false]);

@@ -22,7 +22,7 @@ function listening(letters: string) {
     complete() {},
     stream: () => true,
     unsentBytes: 0,
-    outputRoom: Number.POSITIVE_INFINITY,
+    outputCapacity: Number.POSITIVE_INFINITY,
     closeOverOutput() {},
     endAfterOutput() {},
     passOn() {},
@@ -131,7 +131,7 @@ describe('key events', () => {
       process: server.access.process,
       args: new Args(),
       reply: new ReplyWriter(),
-      steadyMs: () => 0,
+      uptimeMs: () => 0,
     });
     maintenance.tick(server.nowMs + 10);
     expect(take()).toEqual(['hexpired h']);

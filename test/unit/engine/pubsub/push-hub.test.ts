@@ -70,7 +70,7 @@ function workers(logBytes = 1 << 16) {
         worker,
         workers: 2,
         hashKey: [1, 2],
-        ringWorker() {},
+        wakeWorker() {},
         isOpen: (_record, id) => clients.has(id),
         byId: (id) => (clients.get(id)?.[0] === worker ? clients.get(id)![1] : null),
         noteAllChanges() {},
@@ -177,7 +177,7 @@ describe('publishing over two workers', () => {
     const buf = Buffer.from(`c${'x'.repeat(500)}`);
     for (let i = 0; i < 20; i++) {
       hubs[1].registry.publish(false, hubs[1].log, buf, 0, 1, 1, buf.length);
-      hubs[1].log.ringListeners();
+      hubs[1].log.wakeListeners();
     }
     hubs[0].catchUp();
     expect([idle.closed, caching.closed, wanting.closed]).toEqual([false, false, true]);

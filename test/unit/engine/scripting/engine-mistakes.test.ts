@@ -14,7 +14,7 @@ function run(source: string, logged: string[] = []): number {
   const engine = new CompiledEngine({
     host: { call: mistake, runsOn: () => true, log, setReplicated() {}, allows: mistake, find: () => null },
     version: '7.2.0',
-    steadyMs: () => 0,
+    uptimeMs: () => 0,
   });
   engine.define('s', Buffer.from(source));
   return engine.run('s', new Args(), 0, 0, new ReplyWriter());
@@ -37,7 +37,7 @@ test.each(["pcall(redis.call, 'ping')", "coroutine.resume(coroutine.create(funct
     const engine = new CompiledEngine({
       host: { call, runsOn: () => true, log() {}, setReplicated() {}, allows: () => true, find: () => null },
       version: '7.2.0',
-      steadyMs: () => 0,
+      uptimeMs: () => 0,
     });
     engine.define('s', Buffer.from(source));
     expect(() => engine.run('s', new Args(), 0, 0, new ReplyWriter())).toThrow(RangeError);

@@ -32,8 +32,8 @@ class Thread {
       find: () => null,
       ...own,
     };
-    const steadyMs = (): number => (this.nowMs += this.tickMs);
-    const engine = new CompiledEngine({ host, version: '7.2.0', steadyMs });
+    const uptimeMs = (): number => (this.nowMs += this.tickMs);
+    const engine = new CompiledEngine({ host, version: '7.2.0', uptimeMs });
     this.runtime = new ScriptRuntime(
       new ScriptStore(memory),
       () => engine,

@@ -150,5 +150,5 @@ function shardOf(rig: WorkerRig, name: string): number {
   const [worker] = rig.workers;
   const client = worker.connect();
   worker.send(client, 'GET', name);
-  return client.stamps[0];
+  return client.positions[0];
 }

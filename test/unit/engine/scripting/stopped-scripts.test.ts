@@ -11,7 +11,7 @@ test('a script that is stopped says so, wherever it is', () => {
   const engine = new CompiledEngine({
     host: { call: () => true, runsOn: () => false, log() {}, setReplicated() {}, allows: () => true, find: () => null },
     version: '7.2.0',
-    steadyMs: () => ++nowMs,
+    uptimeMs: () => ++nowMs,
   });
   const outcomes = new Map<number, number>();
   for (let n = 0; n < PLACES; n++) {
@@ -42,7 +42,7 @@ test.each([
       find: () => null,
     },
     version: '7.2.0',
-    steadyMs: () => ++nowMs,
+    uptimeMs: () => ++nowMs,
   });
   engine.define('s', Buffer.from(`\n\n${line}\nreturn 1`));
   expect(engine.run('s', new Args(), 0, 0, new ReplyWriter())).toBe(
@@ -56,7 +56,7 @@ test('it ends while its result is converted', () => {
   const engine = new CompiledEngine({
     host: { call: () => true, runsOn: () => false, log() {}, setReplicated() {}, allows: () => true, find: () => null },
     version: '7.2.0',
-    steadyMs: () => ++nowMs,
+    uptimeMs: () => ++nowMs,
   });
   engine.define('s', Buffer.from('local t = {} for i = 1, 20 do t = {t, t} end return t'));
   expect(engine.run('s', new Args(), 0, 0, new ReplyWriter())).toBe(OUTCOME.stopped);

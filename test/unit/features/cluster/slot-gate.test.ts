@@ -64,7 +64,7 @@ test.each(WRITES)('%s whose key leaves after the gate gets ASK, when the deletio
   send(other, 'DEL a');
   rig.workers[1].dispatcher.poll();
   expect(settled()).toBe(ASK);
-  expect(client.stamps).toEqual([SHARD]);
+  expect(client.positions).toEqual([SHARD]);
   expect(send(client, 'DBSIZE')).toBe(':0\r\n');
 });
 

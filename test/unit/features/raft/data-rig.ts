@@ -76,7 +76,7 @@ export class DataRig {
       doorbell: access.doorbells[FIRST_WORKER],
       hasher: new HalfSipHash(...this.rig.shared.hashKey),
       nowMs: () => this.rig.nowMs,
-      steadyMs: () => this.rig.steadyMs(),
+      uptimeMs: () => this.rig.uptimeMs(),
       awaitJournal() {},
       fail(error) {
         throw error;

@@ -187,7 +187,7 @@ describe('with two regions', () => {
 describe('the replies of a batch', () => {
   function batchOf(node: DataRig) {
     const { executor, dispatcher } = node.worker;
-    const parts = { ...node, batch: executor.batch, steadyMs: () => 100, ringRaftThread() {}, countError() {} };
+    const parts = { ...node, batch: executor.batch, uptimeMs: () => 100, wakeRaftThread() {}, countError() {} };
     const run = (...words: string[]): void => {
       const [bytes, args] = [frame(words), new Args()];
       new RequestReader().read(bytes, 0, bytes.length, args);
@@ -228,7 +228,7 @@ describe('the replies of a batch', () => {
     node.setMode(MODE.deposed);
     const bytes = waits.withoutLost({
       ...{ bytes: reply.buf.subarray(0, reply.pos), start: 0, wrote: true, written: new Int32Array() },
-      ...{ stamps: [0, node.journals[0].head()], places: executor.batch.replies!.copyPlaces() },
+      ...{ positions: [0, node.journals[0].head()], places: executor.batch.replies!.copyPlaces() },
     });
     expect(String(bytes).match(/^\S+/gm)).toEqual([':1', '-UNKNOWN', '+PONG', '-TRYAGAIN', '-TRYAGAIN']);
   });

@@ -10,7 +10,7 @@ function setUp() {
   const access = rig.outside;
   let rung = 0;
   const pause = new ClientPause(access, () => rung++, {
-    clock: { wallMs: () => rig.nowMs, monotonicMs: () => rig.nowMs, steadyMs: () => 0 },
+    clock: { wallMs: () => rig.nowMs, monotonicMs: () => rig.nowMs, uptimeMs: () => 0 },
     after: processHost.after,
   });
   return { rig, access, pause, rung: () => rung };

@@ -82,7 +82,7 @@ class World {
   readonly connection: Connection;
   readonly session: Session;
   nowMs = 1_000_000;
-  steadyMs = 0;
+  uptimeMs = 0;
   /** What each command takes. */
   commandMs = 0;
 
@@ -127,7 +127,7 @@ class World {
       clientRecords: this.records,
       clientMemory: new ClientMemory(this.records, () => {}),
       inputs: new InputBuffers(),
-      timing: { openSegment: () => this.steadyMs, closeSegment: () => this.steadyMs },
+      timing: { openSegment: () => this.uptimeMs, closeSegment: () => this.uptimeMs },
       loadMeter: { noteBatch() {} },
       sendAway() {},
       readClock: () => this.nowMs,
@@ -149,7 +149,7 @@ class World {
   private dispatch(args: Args, reply: ReplyWriter): number {
     const name = args.text(0);
     this.ran.push(name);
-    this.steadyMs += this.commandMs;
+    this.uptimeMs += this.commandMs;
     if (name === 'PARK') {
       this.session.park();
       return PARKED;

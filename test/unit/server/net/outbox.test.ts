@@ -81,7 +81,7 @@ class World {
         diskBroken: () => new JournalControl(this.memory).state !== 0 || this.syncFailed,
         syncFailed: () => this.syncFailed,
         isAlways: () => policy === POLICY.always,
-        awaitDurable: (stamps) => this.asked.push(...stamps),
+        awaitDurable: (positions) => this.asked.push(...positions),
         syncHere: () => this.syncHere(),
       },
       unsaved: () => Buffer.from('-UNSAVED\r\n'),
@@ -363,7 +363,7 @@ describe('a disk that takes no more bytes', () => {
     async (policy) => {
       const world = new World(2, POLICY[policy]);
       const [writer, reader] = [new Sink(), new Sink()];
-      world.files.room = 0;
+      world.files.capacity = 0;
       pipeline(world, writer, 'a', 'OK', 'b', 'OK', 'OK', 'c');
       read(world, reader, 'read', 0);
       await waitUntil('both are answered', () => writer.sent !== '' && reader.sent !== '');
@@ -381,7 +381,7 @@ describe('a disk that takes no more bytes', () => {
     pipeline(world, writer, 'a', 'OK');
     read(world, reader, 'read', 0);
     await waitUntil('both wait', () => writer.heldOutputs.length + reader.heldOutputs.length === 2);
-    world.files.room = 0;
+    world.files.capacity = 0;
     world.write(1);
     expect(world.journals[1].drain()).toBe(false);
     world.outbox.release();

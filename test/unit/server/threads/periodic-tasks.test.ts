@@ -20,23 +20,23 @@ test('tasks run in the order of the list, each at its interval, which may change
 
 test('while the server rests, tasks run rarely and together; its end counts at once', async () => {
   const ran: string[] = [];
-  let rests = false;
+  let isIdle = false;
   const tasks = [
     { name: 'often', everyMs: 2, run: () => ran.push('often') },
-    { name: 'punctual', everyMs: NEVER, restMs: 20, run: () => ran.push('punctual') },
+    { name: 'punctual', everyMs: NEVER, idleMs: 20, run: () => ran.push('punctual') },
   ];
   const wake = runPeriodically(
     processHost,
     tasks,
     () => 0,
-    () => rests,
+    () => isIdle,
   );
   await waitUntil('usual rounds', () => ran.length >= 3);
-  rests = true;
+  isIdle = true;
   await waitUntil('rounds of a server that rests', () => ran.filter((name) => name === 'punctual').length >= 10);
   // ten rounds took 200 ms or more: as many as fit into that would run without the rest
   expect(ran.slice(ran.indexOf('punctual')).filter((name) => name === 'often').length).toBeLessThan(5);
-  rests = false;
+  isIdle = false;
   const before = ran.length;
   wake();
   await waitUntil('usual rounds again', () => ran.length >= before + 3);

@@ -76,7 +76,7 @@ export class JournalWorld {
     this.committer = new Committer({
       memory: this.memory,
       files,
-      clock: { wallMs: () => this.nowMs, monotonicMs: () => this.nowMs, steadyMs: () => this.nowMs },
+      clock: { wallMs: () => this.nowMs, monotonicMs: () => this.nowMs, uptimeMs: () => this.nowMs },
       ring: () => {},
       report: () => {},
     });

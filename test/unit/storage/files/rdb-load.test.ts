@@ -8,7 +8,7 @@ import { type RdbLoaded, type RdbLoadParts, rdbLoadSteps } from '../../../../src
 import { RdbOutput } from '../../../../src/storage/files/rdb-output.ts';
 import { surveyRdb } from '../../../../src/storage/files/rdb-survey.ts';
 import { skipRdbValue } from '../../../../src/storage/keyspace/data-type-table.ts';
-import { NO_DEADLINE } from '../../../../src/storage/keyspace/entry.ts';
+import { NO_EXPIRY } from '../../../../src/storage/keyspace/entry.ts';
 import { RDB_OPCODE, RDB_TYPE } from '../../../../src/storage/keyspace/rdb-types.ts';
 import { shardOfSlot, slotOf } from '../../../../src/storage/keyspace/slot.ts';
 import { Crc64 } from '../../../../src/storage/types/crc64.ts';
@@ -24,7 +24,7 @@ interface Entry {
   db: number;
   key: string;
   value: Value;
-  deadline: number;
+  expiry: number;
   idle: number;
 }
 
@@ -47,7 +47,7 @@ const entry: fc.Arbitrary<Entry> = fc.record({
     { weight: 6, arbitrary: text },
     { weight: 1, arbitrary: fc.array(text, { minLength: 1, maxLength: 9 }) },
   ),
-  deadline: fc.constantFrom(NO_DEADLINE, NO_DEADLINE, NO_DEADLINE, NOW_MS + 5000, 2 ** 41 + 7, NOW_MS - 1, NOW_MS),
+  expiry: fc.constantFrom(NO_EXPIRY, NO_EXPIRY, NO_EXPIRY, NOW_MS + 5000, 2 ** 41 + 7, NOW_MS - 1, NOW_MS),
   idle: fc.constantFrom(-1, -1, -1, 70),
 });
 
@@ -67,14 +67,14 @@ function write(
   for (const one of entries) sizes.set(nameOf(one), (sizes.get(nameOf(one)) ?? 0) + 1);
   let section = '';
   for (const one of entries) {
-    const { db, key, value, deadline, idle } = one;
+    const { db, key, value, expiry, idle } = one;
     if (nameOf(one) !== section) {
       section = nameOf(one);
       output.selectDb(db, Math.floor(sizes.get(section)! * says), 0);
     }
-    if (deadline !== NO_DEADLINE) {
+    if (expiry !== NO_EXPIRY) {
       out.byte(RDB_OPCODE.expireTimeMs);
-      out.millis(deadline);
+      out.millis(expiry);
     }
     if (idle >= 0) {
       out.byte(RDB_OPCODE.idle);
@@ -145,7 +145,7 @@ function contents(server: InProcess): Map<string, [string, number, number]> {
           ks.value(h);
           value = ks.vBuf.toString('latin1', ks.vStart, ks.vEnd);
         }
-        found.set(`${db} ${key}`, [value, ks.deadlineOf(h), ks.idleSeconds(h)]);
+        found.set(`${db} ${key}`, [value, ks.expiryOf(h), ks.idleSeconds(h)]);
       });
     }
   }
@@ -153,10 +153,10 @@ function contents(server: InProcess): Map<string, [string, number, number]> {
 }
 
 function expected(entries: readonly Entry[]): Map<string, [string, number, number]> {
-  const alive = entries.filter(({ deadline }) => deadline === NO_DEADLINE || deadline > NOW_MS);
+  const alive = entries.filter(({ expiry }) => expiry === NO_EXPIRY || expiry > NOW_MS);
   const shown = (value: Value): string => (typeof value === 'string' ? value : 'list of 1');
   return new Map(
-    alive.map(({ db, key, value, deadline, idle }) => [`${db} ${key}`, [shown(value), deadline, Math.max(idle, 0)]]),
+    alive.map(({ db, key, value, expiry, idle }) => [`${db} ${key}`, [shown(value), expiry, Math.max(idle, 0)]]),
   );
 }
 
@@ -169,7 +169,7 @@ const filler = (keys: number, from = 0): Entry[] =>
     db: 0,
     key: `filler:${from + i}`,
     value: `${from + i}`.padStart(30 + ((i * 7) % 90), '.'),
-    deadline: i % 5 === 0 ? NOW_MS + i + 1 : NO_DEADLINE,
+    expiry: i % 5 === 0 ? NOW_MS + i + 1 : NO_EXPIRY,
     idle: -1,
   }));
 

@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { BroadcastPipe, createPipeMemory } from '../../../../native-free-shm/broadcast-pipe.ts';
 import { DamageError } from '../../../../src/storage/files/damage.ts';
-import { loadSteps, NoRoomForFileError, WAITS } from '../../../../src/storage/files/rdb-load.ts';
+import { FileTooLargeError, loadSteps, WAITS } from '../../../../src/storage/files/rdb-load.ts';
 import { RdbOutput } from '../../../../src/storage/files/rdb-output.ts';
 import { RdbPipeReader } from '../../../../src/storage/files/rdb-pipe-reader.ts';
 import { payloadOf } from '../../../../src/storage/keyspace/rdb-payload.ts';
@@ -80,7 +80,7 @@ test('all types arrive in pieces of any length', () => {
 function expectRefusal(bytes: Buffer): void {
   const before = empty();
   expect(() => load(bytes, 50)).toThrow(
-    expect.toSatisfy((error) => error instanceof DamageError || error instanceof NoRoomForFileError),
+    expect.toSatisfy((error) => error instanceof DamageError || error instanceof FileTooLargeError),
   );
   server.access.mustHoldNothing();
   expect(empty()).toBe(before);

@@ -21,11 +21,11 @@ function writeSnapshot(server: InProcess, sink: RdbSink, afterSlice: () => void)
   const databases = Array.from({ length: server.shared.databases }, (_, db) => db);
   const shards = spaces.map((keyspace, shard) => {
     const roots = databases.map((db) => keyspace.root(db));
-    const deadlines = databases.map((db) => keyspace.deadlines.count(db));
+    const expiries = databases.map((db) => keyspace.expiries.count(db));
     snapshots[shard].begin();
-    return { keyspace, latch: latches[shard], snapshot: snapshots[shard], roots, deadlines };
+    return { keyspace, latch: latches[shard], snapshot: snapshots[shard], roots, expiries };
   });
-  const pace = { steadyMs: () => performance.now(), nap() {}, afterSlice, isSlow: () => true };
+  const pace = { uptimeMs: () => performance.now(), nap() {}, afterSlice, isSlow: () => true };
   const output = new RdbOutput(sink, true, true);
   const writer = new SnapshotWriter(output, pace, () => false);
   for (const shard of shards) writer.writeShard(shard);

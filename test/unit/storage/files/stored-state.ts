@@ -91,7 +91,7 @@ export function save(server: InProcess, usage: SavedUsage | null = null): Memory
     thread: FIRST_WORKER + 1,
     files: [{ shards: access.spaces.map((_, i) => i), directory: DIRECTORY, workingName: 'temp.rdb', finalName: FILE }],
     roots: access.spaces.map((space) => databases.map((db) => space.root(db))),
-    deadlines: access.spaces.map((space) => databases.map((db) => space.deadlines.count(db))),
+    expiries: access.spaces.map((space) => databases.map((db) => space.expiries.count(db))),
     saves: createSaveState(0),
     rules: '',
     libraries: [],

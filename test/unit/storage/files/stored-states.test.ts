@@ -59,9 +59,9 @@ function play(server: InProcess, commands: readonly Words[]): void {
 function expectCopied(server: InProcess, other: InProcess): void {
   for (const key of must(server, 'KEYS', '*') as string[]) {
     const state = stateOfKey(server, key);
-    const deadline = Math.max(Number(must(server, 'PEXPIRETIME', key)), 0);
+    const expiry = Math.max(Number(must(server, 'PEXPIRETIME', key)), 0);
     const payload = Buffer.from(must(server, 'DUMP', key) as string, 'latin1');
-    must(other, 'RESTORE', key, deadline, payload, 'ABSTTL');
+    must(other, 'RESTORE', key, expiry, payload, 'ABSTTL');
     expect(stateOfKey(other, key), 'RESTORE').toBe(state);
 
     const shard = shardOf(server, key);

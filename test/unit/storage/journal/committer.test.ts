@@ -42,7 +42,7 @@ function start(...policies: Policy[]): void {
   committer = new Committer({
     memory,
     files,
-    clock: { wallMs: () => nowMs, monotonicMs: () => nowMs, steadyMs: () => nowMs },
+    clock: { wallMs: () => nowMs, monotonicMs: () => nowMs, uptimeMs: () => nowMs },
     ring: (thread) => rung.push(thread),
     report: (report) => reports.push(report),
   });
@@ -187,7 +187,7 @@ test('a failed sync is never tried again, and nothing becomes safe any more', ()
 
 test('a full disk: writes are refused, tried again, and accepted when there is room', () => {
   start(POLICY.everysec, POLICY.always);
-  files.room = 20;
+  files.capacity = 20;
   append(0);
   append(1);
   expect(journals[0].drain()).toBe(false);
@@ -198,7 +198,7 @@ test('a full disk: writes are refused, tried again, and accepted when there is r
   later(1000);
   expect(control.state).toBe(JOURNAL_STATE.writeFailed);
   expect(journals[1].durable()).toBe(0);
-  files.room = 1e6;
+  files.capacity = 1e6;
   control.register(7);
   control.requestSync();
   later(1000);
@@ -235,7 +235,7 @@ test('closed: all is in the files and safe; opened again at later positions, wit
 
 test('closing fails, and changes nothing, while the disk refuses', () => {
   start(POLICY.everysec);
-  files.room = 10;
+  files.capacity = 10;
   append(0);
   expect(control.closeJournals(journals, files)).toBe(false);
   expect(journals[0].enabled).toBe(true);

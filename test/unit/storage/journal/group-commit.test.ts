@@ -51,7 +51,7 @@ beforeEach(() => {
   round = new GroupCommit({
     memory,
     files,
-    clock: { wallMs: () => nowMs, monotonicMs: () => nowMs, steadyMs: () => nowMs },
+    clock: { wallMs: () => nowMs, monotonicMs: () => nowMs, uptimeMs: () => nowMs },
     ring: (thread) => rung.push([thread, !round.isRunning()]),
   });
 });

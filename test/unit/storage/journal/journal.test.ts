@@ -123,8 +123,8 @@ describe('Journal', () => {
 
   test('a unit of several commands leaves a quarter of the chain to what its last command journals', () => {
     const [journal] = world(1).journals;
-    const room = 256 * 64 - 2 * 256;
-    expect([journal.reserve(room), journal.reserve(room + 1)]).toEqual([true, false]);
+    const capacity = 256 * 64 - 2 * 256;
+    expect([journal.reserve(capacity), journal.reserve(capacity + 1)]).toEqual([true, false]);
     const greatest = 256 * 48 - 2 * 256;
     expect([journal.reserve(greatest, true), journal.reserve(greatest + 1, true)]).toEqual([true, false]);
   });
@@ -194,13 +194,13 @@ describe('Journal', () => {
     append();
     expect(journal.drain()).toBe(true);
     const good = files.content('shard-0');
-    files.room = 50;
+    files.capacity = 50;
     append();
     expect(journal.drain()).toBe(false);
     expect(files.content('shard-0')).toEqual(good);
     expect(journal.undrained()).toBe(true);
     expect(state[32]).toBe(JOURNAL_STATE.writeFailed);
-    files.room = 5000;
+    files.capacity = 5000;
     append();
     expect(journal.drain()).toBe(false); // only the journal thread tries again
     expect(journal.retryDrain()).toBe(true);

@@ -23,7 +23,7 @@ export class MemoryFiles implements Files {
   private readonly open_ = new Map<number, MemoryFile>();
   private nextFd = 3;
   /** Bytes that may still be written before ENOSPC. */
-  room = Number.POSITIVE_INFINITY;
+  capacity = Number.POSITIVE_INFINITY;
   /** The next syncs fail with EIO. */
   failSyncs = 0;
   /** At most so many bytes per write. */
@@ -67,8 +67,8 @@ export class MemoryFiles implements Files {
     const file = this.file(fd);
     this.writes++;
     const growth = Math.max(0, position + length - file.length);
-    if (growth > this.room) {
-      length -= growth - this.room;
+    if (growth > this.capacity) {
+      length -= growth - this.capacity;
       if (length <= 0) throw systemError('ENOSPC', -28);
     }
     length = Math.min(length, this.shortWrites);
@@ -78,7 +78,7 @@ export class MemoryFiles implements Files {
       file.bytes = bytes;
     }
     file.bytes.set(buf.subarray(offset, offset + length), position);
-    this.room -= Math.max(0, position + length - file.length);
+    this.capacity -= Math.max(0, position + length - file.length);
     file.length = Math.max(file.length, position + length);
     return length;
   }
@@ -90,7 +90,7 @@ export class MemoryFiles implements Files {
 
   truncate(fd: number, bytes: number): void {
     const file = this.file(fd);
-    this.room += file.length - bytes;
+    this.capacity += file.length - bytes;
     file.length = bytes;
   }
 

@@ -23,7 +23,7 @@ function read(server: InProcess, rdbType: number, out: RdbWriter): [fields: stri
     hashes.loadValue(hashes.at);
     const field = hashes.fBuf.toString('latin1', hashes.fStart, hashes.fEnd);
     const value = hashes.vBuf.toString('latin1', hashes.vStart, hashes.vEnd);
-    found.push(`${field}=${value}@${hashes.deadlineAt(hashes.at)}`);
+    found.push(`${field}=${value}@${hashes.expiryAt(hashes.at)}`);
   }
   const { encoding } = hashes;
   while (hashes.releaseStep(hashes.root, encoding, 100));
@@ -90,19 +90,19 @@ describe('forms that others write', () => {
       }
     });
     const expected = [['first=v@5000', 'later=v@6000', 'none=v@-1'], 2];
-    expect(read(server, RDB_TYPE.hashWithDeadlines, pairs)).toEqual(expected);
+    expect(read(server, RDB_TYPE.hashWithExpiries, pairs)).toEqual(expected);
     const list = listpack(server, 'none', 'v', '0', 'first', 'v', '5000', 'later', 'v', '6000');
     const packed = written((out) => {
       out.millis(5000);
       out.string(list, 0, list.length);
     });
-    expect(read(server, RDB_TYPE.hashListpackWithDeadlines, packed)).toEqual(expected);
+    expect(read(server, RDB_TYPE.hashListpackWithExpiries, packed)).toEqual(expected);
     const numbers = listpack(server, '1', '2', '7000', '3', '4', '8000');
     const integers = written((out) => {
       out.millis(7000);
       out.string(numbers, 0, numbers.length);
     });
-    expect(read(server, RDB_TYPE.hashListpackWithDeadlines, integers)).toEqual([['1=2@7000', '3=4@8000'], 2]);
+    expect(read(server, RDB_TYPE.hashListpackWithExpiries, integers)).toEqual([['1=2@7000', '3=4@8000'], 2]);
   });
 
   it('damage', () => {
@@ -134,7 +134,7 @@ describe('forms that others write', () => {
       out.millis(1);
       out.string(strange, 0, strange.length);
     });
-    expectDamaged(server, RDB_TYPE.hashListpackWithDeadlines, timed);
+    expectDamaged(server, RDB_TYPE.hashListpackWithExpiries, timed);
   });
 });
 
@@ -143,19 +143,19 @@ it('DUMP and RESTORE bring back every form, with deadlines and large values', ()
     for (const valueBytes of [3, 5000]) {
       const server = new InProcess({ settings: { 'enable-debug-command': 'yes' } });
       for (let i = 0; i < fields; i++) server.run('HSET', 'h', `f${i}`, i % 100 === 0 ? 'v'.repeat(valueBytes) : i);
-      for (const deadlines of [false, true]) {
-        if (deadlines) server.run('HPEXPIRE', 'h', 900, 'FIELDS', 2, 'f0', 'f2');
-        if (deadlines) server.run('HPEXPIRE', 'h', 70, 'FIELDS', 1, 'f1');
+      for (const expiries of [false, true]) {
+        if (expiries) server.run('HPEXPIRE', 'h', 900, 'FIELDS', 2, 'f0', 'f2');
+        if (expiries) server.run('HPEXPIRE', 'h', 70, 'FIELDS', 1, 'f1');
         const reply = Buffer.from(server.run('DUMP', 'h'), 'latin1');
         const payload = reply.subarray(reply.indexOf('\r\n') + 2, reply.length - 2);
         expect(server.run('RESTORE', 'copy', 0, payload, 'REPLACE')).toBe('+OK\r\n');
         const digest = (key: string) => server.run('DEBUG', 'DIGEST-VALUE', key);
         expect(digest('copy')).toBe(digest('h'));
         expect(server.run('HPTTL', 'copy', 'FIELDS', 2, 'f0', 'f1')).toBe(
-          deadlines ? '*2\r\n:900\r\n:70\r\n' : '*2\r\n:-1\r\n:-1\r\n',
+          expiries ? '*2\r\n:900\r\n:70\r\n' : '*2\r\n:-1\r\n:-1\r\n',
         );
-        server.access.spaces[0].fieldDeadlines.check(0);
-        expect(server.access.spaces[0].fieldDeadlines.count(0)).toBe(deadlines ? 2 : 0);
+        server.access.spaces[0].fieldExpiries.check(0);
+        expect(server.access.spaces[0].fieldExpiries.count(0)).toBe(expiries ? 2 : 0);
       }
     }
   }

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { UndoLog } from '../../../../native-free-shm/undo-log.ts';
-import { NO_DEADLINE } from '../../../../src/storage/keyspace/entry.ts';
+import { NO_EXPIRY } from '../../../../src/storage/keyspace/entry.ts';
 import type { Keyspace } from '../../../../src/storage/keyspace/keyspace.ts';
 import { createSlotMap, slotOf } from '../../../../src/storage/keyspace/slot.ts';
 import { ShardAccess } from '../../../../src/storage/shard/shard-access.ts';
@@ -25,12 +25,12 @@ function change(ks: Keyspace, choice: SeededChoice): void {
   const [key, other] = [0, 1].map(() => named(ks, `${choice.one(['', '{a}', '{b}'])}${choice.between(0, 200)}`));
   const db = choice.between(0, 1);
   const h = ks.find(db, ...key);
-  const deadline = choice.one([NO_DEADLINE, 5]);
+  const expiry = choice.one([NO_EXPIRY, 5]);
   if (choice.chance(0.002)) ks.flush(db);
   else if (choice.chance(0.01)) ks.swap(0, 1);
-  else if (h === 0 || choice.chance(0.2)) ks.setString(db, ...key, VALUE, 0, choice.between(0, 200), deadline, h);
+  else if (h === 0 || choice.chance(0.2)) ks.setString(db, ...key, VALUE, 0, choice.between(0, 200), expiry, h);
   else if (choice.chance(0.3)) ks.remove(db, h);
-  else if (choice.chance(0.4)) ks.setDeadline(db, h, deadline);
+  else if (choice.chance(0.4)) ks.setExpiry(db, h, expiry);
   else if (ks.find(0, ...other) === 0) ks.rename(db, h, 0, ...other);
   else ks.resizeString(db, key[0], h, choice.between(0, 5000));
 }
@@ -63,7 +63,7 @@ it('the table of a slot shrinks with its keys', () => {
   const ks = newKeyspace();
   const index = ks.slots!;
   const slot = slotOf(Buffer.from('a'), 0, 1);
-  const add = (i: number) => ks.setString(0, ...named(ks, `{a}${i}`), VALUE, 0, 1, NO_DEADLINE, 0);
+  const add = (i: number) => ks.setString(0, ...named(ks, `{a}${i}`), VALUE, 0, 1, NO_EXPIRY, 0);
   add(0);
   const min = index.bytes;
   for (let i = 1; i <= 10_000; i++) add(i);

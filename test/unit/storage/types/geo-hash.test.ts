@@ -5,7 +5,7 @@ import {
   cellStart,
   coordinateText,
   distanceMeters,
-  GeoPlace,
+  GeoPoint,
   geohashText,
   interleave,
   MAX_LATITUDE,
@@ -39,7 +39,7 @@ describe('geo hash', () => {
 
   it('decodes what is no score of a place as Redis on x86 does', () => {
     const placeOf = (score: number): number[] => {
-      const place = new GeoPlace();
+      const place = new GeoPoint();
       place.decode(score);
       return [place.longitude, place.latitude];
     };
@@ -54,7 +54,7 @@ describe('geo hash', () => {
     const cell = 360 / 2 ** 26;
     fc.assert(
       fc.property(longitude, latitude, (lon, lat) => {
-        const place = new GeoPlace();
+        const place = new GeoPoint();
         place.decode(scoreOf(lon, lat));
         expect(Math.abs(place.longitude - lon)).toBeLessThanOrEqual(cell);
         expect(Math.abs(place.latitude - lat)).toBeLessThanOrEqual(cell);
@@ -67,7 +67,7 @@ describe('geo hash', () => {
   it('knows places and distances of the documentation', () => {
     expect(scoreOf(13.361389, 38.115556)).toBe(3479099956230698);
     expect(scoreOf(15.087269, 37.502669)).toBe(3479447370796909);
-    const place = new GeoPlace();
+    const place = new GeoPoint();
     place.decode(3479099956230698);
     expect(coordinateText(place.longitude)).toBe('13.36138933897018433');
     expect(coordinateText(place.latitude)).toBe('38.11555639549629859');

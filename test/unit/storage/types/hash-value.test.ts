@@ -13,7 +13,7 @@ const START_MS = 1000;
 interface Slot {
   value: string;
   /** -1: none. */
-  deadline: number;
+  expiry: number;
 }
 
 const field = fc.oneof(
@@ -59,7 +59,7 @@ class Pair {
   }
 
   isLive(slot: Slot | undefined): slot is Slot {
-    return slot !== undefined && (slot.deadline < 0 || slot.deadline > this.nowMs);
+    return slot !== undefined && (slot.expiry < 0 || slot.expiry > this.nowMs);
   }
 
   live(): [string, Slot][] {
@@ -81,7 +81,7 @@ class Pair {
         const old = model.get(s.field);
         const isNew = hashes.set(f, 0, f.length, v, 0, v.length, 0, s.keeps);
         expect(isNew).toBe(!this.isLive(old));
-        model.set(s.field, { value: s.value, deadline: s.keeps && this.isLive(old) ? old.deadline : -1 });
+        model.set(s.field, { value: s.value, expiry: s.keeps && this.isLive(old) ? old.expiry : -1 });
         return;
       }
       case 'remove': {
@@ -96,15 +96,15 @@ class Pair {
         const slot = model.get(s.field);
         if (!this.isLive(slot)) return;
         hashes.makeTimed();
-        hashes.setDeadline(this.find(s.field), this.nowMs + s.inMs);
-        slot.deadline = this.nowMs + s.inMs;
+        hashes.setExpiry(this.find(s.field), this.nowMs + s.inMs);
+        slot.expiry = this.nowMs + s.inMs;
         return;
       }
       case 'persist': {
         const slot = model.get(s.field);
         if (!this.isLive(slot) || hashes.encoding !== HASH_ENCODING.timed) return;
-        hashes.setDeadline(this.find(s.field), -1);
-        slot.deadline = -1;
+        hashes.setExpiry(this.find(s.field), -1);
+        slot.expiry = -1;
         return;
       }
       case 'time':
@@ -128,7 +128,7 @@ class Pair {
       hashes.remove(place);
       model.delete(name);
     }
-    if (hashes.encoding === HASH_ENCODING.timed && hashes.firstDeadline() === Number.POSITIVE_INFINITY) {
+    if (hashes.encoding === HASH_ENCODING.timed && hashes.firstExpiry() === Number.POSITIVE_INFINITY) {
       hashes.makeUntimed();
     }
   }
@@ -139,8 +139,8 @@ class Pair {
     hashes.nowMs = this.nowMs;
     expect(hashes.allFields()).toBe(this.model.size);
     expect(hashes.liveFields()).toBe(this.live().length);
-    const deadlines = [...this.model.values()].map((slot) => slot.deadline).filter((deadline) => deadline >= 0);
-    expect(hashes.firstDeadline()).toBe(Math.min(Number.POSITIVE_INFINITY, ...deadlines));
+    const expiries = [...this.model.values()].map((slot) => slot.expiry).filter((expiry) => expiry >= 0);
+    expect(hashes.firstExpiry()).toBe(Math.min(Number.POSITIVE_INFINITY, ...expiries));
     expect(hashes.hasLapsed()).toBe(this.live().length < this.model.size);
     const seen = new Map<string, Slot>();
     for (hashes.rewind(); hashes.next(); ) {
@@ -152,7 +152,7 @@ class Pair {
         hashes.fBuf[hashes.fStart === hashes.fEnd ? 0 : hashes.fStart],
       );
       const text = hashes.vBuf.toString('latin1', hashes.vStart, hashes.vEnd);
-      seen.set(name, { value: text, deadline: hashes.deadlineAt(hashes.at) });
+      seen.set(name, { value: text, expiry: hashes.expiryAt(hashes.at) });
     }
     expect(seen).toEqual(new Map(this.live()));
     for (const [name, slot] of this.live()) {

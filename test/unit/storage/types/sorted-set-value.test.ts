@@ -41,11 +41,11 @@ class Pair {
 
   add(member: string, score: number, flags: number): number {
     const bytes = bytesOf(member);
-    const room = this.sets.growthBytes(this.root, this.encoding, 1, bytes.length);
+    const capacity = this.sets.growthBytes(this.root, this.encoding, 1, bytes.length);
     const before = this.arena.liveBytes();
     const result = this.sets.add(this.root, this.encoding, bytes, 0, bytes.length, score, flags);
     this.took();
-    expect(this.arena.liveBytes() - before).toBeLessThanOrEqual(room);
+    expect(this.arena.liveBytes() - before).toBeLessThanOrEqual(capacity);
     return result;
   }
 

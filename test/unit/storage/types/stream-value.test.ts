@@ -52,10 +52,10 @@ class Pair {
   add(number: bigint, words: readonly string[]): void {
     const args = Args.of(...words);
     const bytes = words.reduce((sum, word) => sum + word.length, 0);
-    const room = this.streams.growthBytes(this.root, words.length / 2, bytes);
+    const capacity = this.streams.growthBytes(this.root, words.length / 2, bytes);
     const before = this.arena.liveBytes();
     this.streams.add(this.root, idOf(number), args, 0, words.length / 2, bytes);
-    expect(this.arena.liveBytes() - before).toBeLessThanOrEqual(room);
+    expect(this.arena.liveBytes() - before).toBeLessThanOrEqual(capacity);
     this.model.push([number, words]);
     this.last = number;
   }

@@ -1,7 +1,7 @@
 /** Options, statistics and facts of the machine. */
 import { expect, test } from 'vitest';
+import { keysThatFit } from '../../../../src/tools/tune/machine-capacity.ts';
 import { adviceFor, type MachineFacts } from '../../../../src/tools/tune/machine-facts.ts';
-import { keysThatFit } from '../../../../src/tools/tune/machine-room.ts';
 import { activeClients, workloadBetween } from '../../../../src/tools/tune/recorder.ts';
 import { parseTuneOptions } from '../../../../src/tools/tune/tune-options.ts';
 import { USUAL_WORKLOAD } from '../../../../src/tools/tune/workload.ts';

@@ -78,7 +78,7 @@ function axesOf(
     size: 28,
     gap: 8,
     // half of the first or the last one would be cut off
-    filter: (chart, times) => times.map((one) => (hasRoom(chart, one) ? one : null)),
+    filter: (chart, times) => times.map((one) => (hasCapacity(chart, one) ? one : null)),
     values: (_, times: (number | null)[]) =>
       times.map((one) => (one === null ? '' : clockTime(one * 1000).replace(/:00$/, ''))),
   };
@@ -95,7 +95,7 @@ function axesOf(
   return [time, value];
 }
 
-function hasRoom(chart: uPlot, time: number): boolean {
+function hasCapacity(chart: uPlot, time: number): boolean {
   const place = chart.valToPos(time, 'x');
   return place > HALF_TIME && place < chart.over.clientWidth - HALF_TIME + RIGHT;
 }

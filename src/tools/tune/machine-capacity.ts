@@ -18,13 +18,13 @@ export function keysThatFit(workload: Workload, facts: MachineFacts, servers: nu
     .map(({ form, returns = 0 }) => valuesIn(form) + returns);
   if (clients * pipeline * valueBytes * Math.max(...values) > facts.freeBytes / 4)
     throw new UsageError('The requests would not fit in memory. Lower --clients, --pipeline or --value-bytes.');
-  const room = Math.min(facts.freeBytes, facts.diskFreeBytes) / 4 / servers;
+  const capacity = Math.min(facts.freeBytes, facts.diskFreeBytes) / 4 / servers;
   const inTime = Math.max(ALWAYS_IN_TIME_BYTES, seconds * DATA_BYTES_PER_SECOND);
-  return Math.min(workload.keys, Math.ceil(Math.min(room, inTime) / bytesOfKey(workload)));
+  return Math.min(workload.keys, Math.ceil(Math.min(capacity, inTime) / bytesOfKey(workload)));
 }
 
 /** Calls `stop` when three quarters of the free memory or disk space are gone, or little is left. */
-export function watchRoom(directory: string, stop: (reason: Error) => void): NodeJS.Timeout {
+export function watchFreeSpace(directory: string, stop: (reason: Error) => void): NodeJS.Timeout {
   const free = () => [freeMemoryBytes(), freeDiskBytes(directory)];
   const [minMemory, minDisk] = free().map((bytes) => Math.max(RESERVE_BYTES, bytes / 4));
   return setInterval(() => {

@@ -13,7 +13,7 @@ import { ACCEPTOR, GATE_BITS, PROCESS, ROLE_BITS } from '../../storage/shard/sha
 const QUIET_MS = 2000;
 
 /** The view of one thread. */
-export class Rest {
+export class IdleMode {
   private readonly host: Pick<Host, 'trimMemory'>;
   private readonly access: ShardAccess;
   private readonly thread: number;
@@ -31,14 +31,14 @@ export class Rest {
   }
 
   /** Called when the thread is about to sleep. True: it may sleep for long, and counts as awake meanwhile (rule "stuck workers"). */
-  begins(steadyMs: number): boolean {
+  begins(uptimeMs: number): boolean {
     const { access, counters } = this;
     const commands = counters.sum('commandsProcessed');
     if (commands !== this.commands || (access.stateBits() & GATE_BITS & ~ROLE_BITS) !== 0) {
       this.commands = commands;
-      this.sinceMs = steadyMs;
+      this.sinceMs = uptimeMs;
     }
-    if (steadyMs - this.sinceMs < QUIET_MS) return false;
+    if (uptimeMs - this.sinceMs < QUIET_MS) return false;
     Atomics.store(access.process, PROCESS.resting, 1);
     // a command that came meanwhile may not have seen that (rule "register, then check again")
     if (counters.sum('commandsProcessed') !== commands) return false;
@@ -51,7 +51,7 @@ export class Rest {
 }
 
 /** Called before each batch of a client: wakes all threads if one rests. */
-export function endRest({ process, doorbells }: ShardAccess): void {
+export function endIdleMode({ process, doorbells }: ShardAccess): void {
   if (process[PROCESS.resting] === 0 || Atomics.exchange(process, PROCESS.resting, 0) === 0) return;
   for (let thread = ACCEPTOR; thread < doorbells.length; thread++) doorbells[thread].ring();
 }

@@ -11,7 +11,7 @@
  */
 import type { Arena } from '../../../native-free-shm/arena.ts';
 import { HASH_ENCODING, type Hashes } from '../types/hash-value.ts';
-import { DatabaseDeadlines } from './database-deadlines.ts';
+import { DatabaseExpiries } from './database-expiries.ts';
 import { ENCODING_SHIFT, TYPE_HASH, TYPE_MASK, TYPE_SHIFT, WORD_CLOCK, WORD_META, WORD_VALUE } from './entry.ts';
 
 const OFFSET_MASK = 0x3ffffff;
@@ -20,7 +20,7 @@ const ROOT_POSITION = 2;
 const ROOT_ENTRY = 3;
 const TIMED = HASH_ENCODING.timed;
 
-export class FieldDeadlines extends DatabaseDeadlines {
+export class FieldExpiries extends DatabaseExpiries {
   private readonly hashes: Hashes;
 
   constructor(arena: Arena, hashes: Hashes, roots: Int32Array, firstRoot: number) {
@@ -41,7 +41,7 @@ export class FieldDeadlines extends DatabaseDeadlines {
     const root = this.timedRoot(h);
     if (root === 0) return;
     const fieldHeap = this.arena.i32[root >>> 26][((root & OFFSET_MASK) << 2) + ROOT_HEAP];
-    this.addHash(db, h, root, this.hashes.fields.heap.firstDeadline(fieldHeap));
+    this.addHash(db, h, root, this.hashes.fields.heap.firstExpiry(fieldHeap));
   }
 
   /** Entry `h` leaves its database. */
@@ -50,10 +50,10 @@ export class FieldDeadlines extends DatabaseDeadlines {
     if (root !== 0) this.removeHash(db, root);
   }
 
-  private addHash(db: number, h: number, root: number, deadline: number): void {
+  private addHash(db: number, h: number, root: number, expiry: number): void {
     this.arena.willChange(root);
     this.arena.i32[root >>> 26][((root & OFFSET_MASK) << 2) + ROOT_ENTRY] = h;
-    this.add(db, deadline, root);
+    this.add(db, expiry, root);
   }
 
   private removeHash(db: number, root: number): void {
@@ -73,15 +73,15 @@ export class FieldDeadlines extends DatabaseDeadlines {
     const { hashes } = this;
     if (hashes.encoding !== TIMED) return;
     const { root } = hashes;
-    const deadline = hashes.firstDeadline();
-    if (deadline === Number.POSITIVE_INFINITY) {
+    const expiry = hashes.firstExpiry();
+    if (expiry === Number.POSITIVE_INFINITY) {
       this.removeHash(db, root);
       hashes.makeUntimed();
       return;
     }
     const position = this.arena.i32[root >>> 26][((root & OFFSET_MASK) << 2) + ROOT_POSITION];
-    if (position < 0) this.addHash(db, h, root, deadline);
-    else if (this.deadlineAt(db, position) !== deadline) this.update(db, position, deadline);
+    if (position < 0) this.addHash(db, h, root, expiry);
+    else if (this.expiryAt(db, position) !== expiry) this.update(db, position, expiry);
   }
 
   /** The entry of the hash whose field is due first, or 0. */
@@ -98,7 +98,7 @@ export class FieldDeadlines extends DatabaseDeadlines {
       const w = (root & OFFSET_MASK) << 2;
       if (this.timedRoot(i32[w + ROOT_ENTRY]) !== root)
         throw new Error(`field deadlines: root ${root} is not the value of its entry`);
-      if (this.hashes.fields.heap.firstDeadline(i32[w + ROOT_HEAP]) !== this.deadlineAt(db, position))
+      if (this.hashes.fields.heap.firstExpiry(i32[w + ROOT_HEAP]) !== this.expiryAt(db, position))
         throw new Error(`field deadlines: root ${root} is not under the earliest deadline of its fields`);
     }
   }

@@ -6,13 +6,13 @@
  */
 import { crc32 } from 'node:zlib';
 import { readWhole, replaceFile } from '../../env/files.ts';
-import { placeFields, placeOfFields, type StreamPlace } from '../../storage/backlog/stream-place.ts';
+import { placeFields, placeOfFields, type StreamPosition } from '../../storage/backlog/stream-place.ts';
 import { type Place, readDataSet } from '../../storage/files/data-set.ts';
 import { type JournalMemory, JournalWords } from '../../storage/journal/journal-memory.ts';
 
 const NAME = 'skein.replication';
 
-function format(home: Place, memory: JournalMemory, place: StreamPlace): string {
+function format(home: Place, memory: JournalMemory, place: StreamPosition): string {
   const heads = Array.from({ length: memory.shards }, (_, shard) => new JournalWords(memory, shard).loadHead());
   const lines = [['data-set', readDataSet(home)?.id], ['positions', ...heads], ...placeFields(place)];
   const text = lines.map((words) => `${words.join(' ')}\n`).join('');
@@ -20,12 +20,12 @@ function format(home: Place, memory: JournalMemory, place: StreamPlace): string 
 }
 
 /** The journals are sealed. Throws DamageError and system errors. */
-export function savePlace(home: Place, memory: JournalMemory, place: StreamPlace): void {
+export function savePosition(home: Place, memory: JournalMemory, place: StreamPosition): void {
   replaceFile(home.files, home.directory, NAME, Buffer.from(format(home, memory, place), 'latin1'));
 }
 
 /** The journals are recovered. Null: there is no valid file. */
-export function takeSavedPlace(home: Place, memory: JournalMemory, databases: number): StreamPlace | null {
+export function takeSavedPosition(home: Place, memory: JournalMemory, databases: number): StreamPosition | null {
   const { files, directory } = home;
   const path = `${directory}/${NAME}`;
   if (!files.exists(path)) return null;

@@ -8,14 +8,14 @@ const PLACE = /((?:file:\/\/|\/)[^\s()]+?\.c?js):(\d+):(\d+)(?=\)?$)/gm;
 
 /** Text of an error for the log, with its stack. */
 export function stackOf(error: unknown): string {
-  return error instanceof Error ? withSourcePlaces(error.stack ?? error.message) : String(error);
+  return error instanceof Error ? withSourceLocations(error.stack ?? error.message) : String(error);
 }
 
 /**
  * Replaces places in files with a source map by places like `src/server/main/acceptor.ts:56:7`. Reads the maps only when called: with Node's own
  * support every thread would read all of them at every start.
  */
-function withSourcePlaces(stack: string): string {
+function withSourceLocations(stack: string): string {
   const maps = new Map<string, SourceMap | null>();
   return stack.replace(PLACE, (place, url: string, line: string, column: string) => {
     if (!maps.has(url)) maps.set(url, mapOf(url));

@@ -20,7 +20,7 @@ const OFFSET_MASK = 0x3ffffff;
 const COUNT = 0;
 const DIRECTORY = 1;
 const DIRECTORY_PAGES = 2;
-const FIRST_ROOM = 3;
+const FIRST_CAPACITY = 3;
 const PAGES = 4;
 const ROOT_BYTES = 32;
 
@@ -35,17 +35,17 @@ export const HEAP_ROOT_FIELDS: readonly LayoutField[] = [
   { at: COUNT, name: 'count', text: 'entries' },
   { at: DIRECTORY, name: 'directory', text: 'handle of the directory, or of the only page; 0 while there is no page' },
   { at: DIRECTORY_PAGES, name: 'directory pages', text: 'room of the directory in pages, 0 = no directory' },
-  { at: FIRST_ROOM, name: 'first room', text: 'room of the first page in nodes' },
+  { at: FIRST_CAPACITY, name: 'first room', text: 'room of the first page in nodes' },
   { at: PAGES, name: 'pages', text: 'pages that exist' },
 ];
 
-export class DeadlineHeap {
+export class ExpiryHeap {
   private readonly arena: Arena;
   private readonly backWord: number;
   /** Set by `goTo`: where the node of a position is. */
   private page = 0;
-  private deadlines: Float64Array;
-  private deadlineAt = 0;
+  private expiries: Float64Array;
+  private expiryAt = 0;
   private handles: Int32Array;
   private handleAt = 0;
 
@@ -53,7 +53,7 @@ export class DeadlineHeap {
   constructor(arena: Arena, backWord: number) {
     this.arena = arena;
     this.backWord = backWord;
-    this.deadlines = arena.f64[0];
+    this.expiries = arena.f64[0];
     this.handles = arena.i32[0];
   }
 
@@ -73,22 +73,22 @@ export class DeadlineHeap {
   }
 
   /** Adds an entry with a deadline in unix ms and writes its position into the entry. */
-  push(root: number, deadline: number, entry: number): void {
+  push(root: number, expiry: number, entry: number): void {
     const r = this.arena.i32[root >>> 26];
     const at = (root & OFFSET_MASK) << 2;
     this.arena.willChange(root);
     const position = r[at + COUNT];
-    this.makeRoom(r, at, position);
+    this.ensureCapacity(r, at, position);
     r[at + COUNT] = position + 1;
-    this.siftUp(r, at, position, deadline, entry);
+    this.siftUp(r, at, position, expiry, entry);
   }
 
   /** Changes the deadline of the entry at `position`. */
-  update(root: number, position: number, deadline: number): void {
+  update(root: number, position: number, expiry: number): void {
     const r = this.arena.i32[root >>> 26];
     const at = (root & OFFSET_MASK) << 2;
     this.goTo(r, at, position);
-    this.place(r, at, position, this.deadlines[this.deadlineAt], deadline, this.handles[this.handleAt]);
+    this.place(r, at, position, this.expiries[this.expiryAt], expiry, this.handles[this.handleAt]);
   }
 
   /** Removes the entry at `position`. */
@@ -99,28 +99,28 @@ export class DeadlineHeap {
     if (position < 0 || position > last) throw new Error(`heap ${root}: no position ${position} of ${last + 1}`);
     this.arena.willChange(root);
     this.goTo(r, at, position);
-    const removed = this.deadlines[this.deadlineAt];
+    const removed = this.expiries[this.expiryAt];
     this.goTo(r, at, last);
-    const deadline = this.deadlines[this.deadlineAt];
+    const expiry = this.expiries[this.expiryAt];
     const entry = this.handles[this.handleAt];
     r[at + COUNT] = last;
-    if (position !== last) this.place(r, at, position, removed, deadline, entry);
-    this.dropRoom(r, at, last);
+    if (position !== last) this.place(r, at, position, removed, expiry, entry);
+    this.dropCapacity(r, at, last);
   }
 
   /** The entry at `position` has moved to another block and keeps its deadline. */
   moved(root: number, position: number, newEntry: number): void {
     this.goTo(this.arena.i32[root >>> 26], (root & OFFSET_MASK) << 2, position);
-    this.put(position, this.deadlines[this.deadlineAt], newEntry);
+    this.put(position, this.expiries[this.expiryAt], newEntry);
   }
 
   /** The earliest deadline; Infinity: the heap is empty. */
-  firstDeadline(root: number): number {
+  firstExpiry(root: number): number {
     const r = this.arena.i32[root >>> 26];
     const at = (root & OFFSET_MASK) << 2;
     if (r[at + COUNT] === 0) return Number.POSITIVE_INFINITY;
     this.goTo(r, at, 0);
-    return this.deadlines[this.deadlineAt];
+    return this.expiries[this.expiryAt];
   }
 
   /** The entry with the earliest deadline; 0: the heap is empty. */
@@ -133,9 +133,9 @@ export class DeadlineHeap {
   }
 
   /** The deadline at a position below count, ordered only by invariant 1: for sampling. */
-  deadlineAtPosition(root: number, position: number): number {
+  expiryAtPosition(root: number, position: number): number {
     this.goTo(this.arena.i32[root >>> 26], (root & OFFSET_MASK) << 2, position);
-    return this.deadlines[this.deadlineAt];
+    return this.expiries[this.expiryAt];
   }
 
   /** The entry at a position below count. */
@@ -175,13 +175,13 @@ export class DeadlineHeap {
     const count = r[at + COUNT];
     for (let position = 0; position < count; position++) {
       this.goTo(r, at, position);
-      const deadline = this.deadlines[this.deadlineAt];
+      const expiry = this.expiries[this.expiryAt];
       const entry = this.handles[this.handleAt];
       const back = this.arena.i32[entry >>> 26][((entry & OFFSET_MASK) << 2) + this.backWord];
       if (back !== position) throw new Error(`heap ${root}: entry ${entry} at ${position} has back word ${back}`);
       if (position === 0) continue;
       this.goTo(r, at, (position - 1) >> 2);
-      if (!(this.deadlines[this.deadlineAt] <= deadline)) throw new Error(`heap ${root}: order broken at ${position}`);
+      if (!(this.expiries[this.expiryAt] <= expiry)) throw new Error(`heap ${root}: order broken at ${position}`);
     }
     const needed = Math.ceil(count / PAGE_NODES);
     if (r[at + PAGES] < needed || r[at + PAGES] > needed + 1)
@@ -189,39 +189,39 @@ export class DeadlineHeap {
   }
 
   /** Writes an entry to its place, which replaces one with deadline `before` at `position`. */
-  private place(r: Int32Array, at: number, position: number, before: number, deadline: number, entry: number): void {
-    if (deadline < before) this.siftUp(r, at, position, deadline, entry);
-    else this.siftDown(r, at, position, deadline, entry);
+  private place(r: Int32Array, at: number, position: number, before: number, expiry: number, entry: number): void {
+    if (expiry < before) this.siftUp(r, at, position, expiry, entry);
+    else this.siftDown(r, at, position, expiry, entry);
   }
 
-  private siftUp(r: Int32Array, at: number, position: number, deadline: number, entry: number): void {
+  private siftUp(r: Int32Array, at: number, position: number, expiry: number, entry: number): void {
     while (position > 0) {
       const parent = (position - 1) >> 2;
       this.goTo(r, at, parent);
-      const above = this.deadlines[this.deadlineAt];
-      if (above <= deadline) break;
+      const above = this.expiries[this.expiryAt];
+      if (above <= expiry) break;
       const moving = this.handles[this.handleAt];
       this.goTo(r, at, position);
       this.put(position, above, moving);
       position = parent;
     }
     this.goTo(r, at, position);
-    this.put(position, deadline, entry);
+    this.put(position, expiry, entry);
   }
 
-  private siftDown(r: Int32Array, at: number, position: number, deadline: number, entry: number): void {
+  private siftDown(r: Int32Array, at: number, position: number, expiry: number, entry: number): void {
     const count = r[at + COUNT];
     for (;;) {
       const first = position * 4 + 1;
       if (first >= count) break;
       const end = Math.min(first + 4, count);
-      let min = deadline;
+      let min = expiry;
       let leastAt = position;
       let leastEntry = 0;
       for (let child = first; child < end; child++) {
         this.goTo(r, at, child);
-        if (this.deadlines[this.deadlineAt] >= min) continue;
-        min = this.deadlines[this.deadlineAt];
+        if (this.expiries[this.expiryAt] >= min) continue;
+        min = this.expiries[this.expiryAt];
         leastAt = child;
         leastEntry = this.handles[this.handleAt];
       }
@@ -231,16 +231,16 @@ export class DeadlineHeap {
       position = leastAt;
     }
     this.goTo(r, at, position);
-    this.put(position, deadline, entry);
+    this.put(position, expiry, entry);
   }
 
   /** Writes the node at `position`, to which `goTo` has moved, and the entry's back word. */
-  private put(position: number, deadline: number, entry: number): void {
+  private put(position: number, expiry: number, entry: number): void {
     const arena = this.arena;
     const start = (this.page & OFFSET_MASK) << 4;
-    arena.willChangePart(this.page, this.deadlineAt * 8 - start, 8);
+    arena.willChangePart(this.page, this.expiryAt * 8 - start, 8);
     arena.willChangePart(this.page, this.handleAt * 4 - start, 4);
-    this.deadlines[this.deadlineAt] = deadline;
+    this.expiries[this.expiryAt] = expiry;
     this.handles[this.handleAt] = entry;
     arena.willChange(entry);
     arena.i32[entry >>> 26][((entry & OFFSET_MASK) << 2) + this.backWord] = position;
@@ -252,10 +252,10 @@ export class DeadlineHeap {
     const index = position & (PAGE_NODES - 1);
     const start = (page & OFFSET_MASK) << 2;
     this.page = page;
-    this.deadlines = this.arena.f64[page >>> 26];
-    this.deadlineAt = (start >> 1) + index;
+    this.expiries = this.arena.f64[page >>> 26];
+    this.expiryAt = (start >> 1) + index;
     this.handles = this.arena.i32[page >>> 26];
-    this.handleAt = start + (number === 0 ? r[at + FIRST_ROOM] : PAGE_NODES) * 2 + index;
+    this.handleAt = start + (number === 0 ? r[at + FIRST_CAPACITY] : PAGE_NODES) * 2 + index;
   }
 
   private pageOf(r: Int32Array, at: number, number: number): number {
@@ -265,17 +265,17 @@ export class DeadlineHeap {
   }
 
   /** Ensures that there is memory for `position`, one past the last. */
-  private makeRoom(r: Int32Array, at: number, position: number): void {
+  private ensureCapacity(r: Int32Array, at: number, position: number): void {
     if (position < PAGE_NODES) {
-      const room = r[at + FIRST_ROOM];
-      if (position >= room) this.resizeFirstPage(r, at, position, room === 0 ? FIRST_NODES : room * 2);
+      const capacity = r[at + FIRST_CAPACITY];
+      if (position >= capacity) this.resizeFirstPage(r, at, position, capacity === 0 ? FIRST_NODES : capacity * 2);
     } else if (position >>> PAGE_SHIFT === r[at + PAGES]) {
       this.addPage(r, at);
     }
   }
 
   /** Frees what `count` entries do not need: all pages but one spare, the first page when the heap is empty. Allocates nothing. */
-  private dropRoom(r: Int32Array, at: number, count: number): void {
+  private dropCapacity(r: Int32Array, at: number, count: number): void {
     const pages = r[at + PAGES];
     if (pages > 1) {
       if (count > (pages - 2) * PAGE_NODES + PAGE_NODES / 2) return;
@@ -285,7 +285,7 @@ export class DeadlineHeap {
     } else if (count === 0) {
       this.arena.release(r[at + DIRECTORY]);
       r[at + DIRECTORY] = 0;
-      r[at + FIRST_ROOM] = 0;
+      r[at + FIRST_CAPACITY] = 0;
       r[at + PAGES] = 0;
     }
   }
@@ -297,42 +297,42 @@ export class DeadlineHeap {
     this.arena.release(directory);
   }
 
-  private resizeFirstPage(r: Int32Array, at: number, used: number, room: number): void {
+  private resizeFirstPage(r: Int32Array, at: number, used: number, capacity: number): void {
     const arena = this.arena;
-    const page = arena.allocate(room * NODE_BYTES);
-    const toDeadlines = arena.f64[page >>> 26];
+    const page = arena.allocate(capacity * NODE_BYTES);
+    const toExpiries = arena.f64[page >>> 26];
     const toHandles = arena.i32[page >>> 26];
     const start = (page & OFFSET_MASK) << 2;
     for (let position = 0; position < used; position++) {
       this.goTo(r, at, position);
-      toDeadlines[(start >> 1) + position] = this.deadlines[this.deadlineAt];
-      toHandles[start + room * 2 + position] = this.handles[this.handleAt];
+      toExpiries[(start >> 1) + position] = this.expiries[this.expiryAt];
+      toHandles[start + capacity * 2 + position] = this.handles[this.handleAt];
     }
     if (r[at + DIRECTORY] !== 0) arena.release(r[at + DIRECTORY]);
     r[at + DIRECTORY] = page;
-    r[at + FIRST_ROOM] = room;
+    r[at + FIRST_CAPACITY] = capacity;
     r[at + PAGES] = 1;
   }
 
   private addPage(r: Int32Array, at: number): void {
     const arena = this.arena;
     const pages = r[at + PAGES];
-    const room = r[at + DIRECTORY_PAGES];
-    if (pages >= room) this.growDirectory(r, at, room === 0 ? FIRST_DIRECTORY_PAGES : room * 2);
+    const capacity = r[at + DIRECTORY_PAGES];
+    if (pages >= capacity) this.growDirectory(r, at, capacity === 0 ? FIRST_DIRECTORY_PAGES : capacity * 2);
     const directory = r[at + DIRECTORY];
     arena.willChange(directory);
     arena.i32[directory >>> 26][((directory & OFFSET_MASK) << 2) + pages] = arena.allocate(PAGE_BYTES);
     r[at + PAGES] = pages + 1;
   }
 
-  private growDirectory(r: Int32Array, at: number, room: number): void {
+  private growDirectory(r: Int32Array, at: number, capacity: number): void {
     const arena = this.arena;
-    const next = arena.allocate(room * 4);
+    const next = arena.allocate(capacity * 4);
     const to = arena.i32[next >>> 26];
     const toAt = (next & OFFSET_MASK) << 2;
     for (let page = 0; page < r[at + PAGES]; page++) to[toAt + page] = this.pageOf(r, at, page);
     if (r[at + DIRECTORY_PAGES] !== 0) arena.release(r[at + DIRECTORY]);
     r[at + DIRECTORY] = next;
-    r[at + DIRECTORY_PAGES] = room;
+    r[at + DIRECTORY_PAGES] = capacity;
   }
 }

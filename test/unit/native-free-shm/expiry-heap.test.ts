@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { Arena, createArenaMemory } from '../../../native-free-shm/arena.ts';
-import { DeadlineHeap } from '../../../native-free-shm/deadline-heap.ts';
+import { ExpiryHeap } from '../../../native-free-shm/expiry-heap.ts';
 import { checkMemory } from '../../../native-free-shm/memory-checker.ts';
 import { BACK_WORD, newEntry, seeded } from './entry-fixture.ts';
 
@@ -14,14 +14,14 @@ function positionOf(arena: Arena, entry: number): number {
 
 describe('deadline heap', () => {
   it('behaves like a sorted list', () => {
-    const deadline = fc.oneof(
+    const expiry = fc.oneof(
       fc.integer({ min: 0, max: 50 }),
       fc.constantFrom(0, 2 ** 32, 2 ** 53 - 1),
       fc.integer({ min: 0, max: 2 ** 45 }),
     );
     const action = fc.oneof(
-      { weight: 5, arbitrary: fc.record({ push: deadline, times: fc.integer({ min: 1, max: 30 }) }) },
-      { weight: 2, arbitrary: fc.record({ update: fc.nat(), to: deadline }) },
+      { weight: 5, arbitrary: fc.record({ push: expiry, times: fc.integer({ min: 1, max: 30 }) }) },
+      { weight: 2, arbitrary: fc.record({ update: fc.nat(), to: expiry }) },
       { weight: 3, arbitrary: fc.record({ remove: fc.nat(), times: fc.integer({ min: 1, max: 40 }) }) },
       { weight: 1, arbitrary: fc.record({ move: fc.nat() }) },
       { weight: 2, arbitrary: fc.record({ pop: fc.integer({ min: 1, max: 10 }) }) },
@@ -30,7 +30,7 @@ describe('deadline heap', () => {
       fc.property(fc.array(action, { maxLength: 50 }), (actions) => {
         const memory = createArenaMemory(8 * MIB);
         const arena = new Arena(memory);
-        const heap = new DeadlineHeap(arena, BACK_WORD);
+        const heap = new ExpiryHeap(arena, BACK_WORD);
         const root = heap.create();
         const model = new Map<number, number>();
         const entryAt = (n: number): number => [...model.keys()][n % model.size];
@@ -62,8 +62,8 @@ describe('deadline heap', () => {
           } else {
             for (let i = 0; i < a.pop && model.size > 0; i++) {
               const first = heap.firstEntry(root);
-              expect(heap.firstDeadline(root)).toBe(Math.min(...model.values()));
-              expect(model.get(first)).toBe(heap.firstDeadline(root));
+              expect(heap.firstExpiry(root)).toBe(Math.min(...model.values()));
+              expect(model.get(first)).toBe(heap.firstExpiry(root));
               heap.remove(root, 0);
               model.delete(first);
               arena.release(first);
@@ -73,7 +73,7 @@ describe('deadline heap', () => {
         heap.check(root);
         expect(heap.count(root)).toBe(model.size);
         for (const [entry, value] of model) {
-          expect(heap.deadlineAtPosition(root, positionOf(arena, entry))).toBe(value);
+          expect(heap.expiryAtPosition(root, positionOf(arena, entry))).toBe(value);
           expect(heap.entryAtPosition(root, positionOf(arena, entry))).toBe(entry);
         }
         heap.releaseAll(root);
@@ -87,7 +87,7 @@ describe('deadline heap', () => {
   it('sorts over many pages and frees them when it shrinks', () => {
     const memory = createArenaMemory(32 * MIB);
     const arena = new Arena(memory);
-    const heap = new DeadlineHeap(arena, BACK_WORD);
+    const heap = new ExpiryHeap(arena, BACK_WORD);
     const root = heap.create();
     const random = seeded(99);
     const count = 30_000;
@@ -96,7 +96,7 @@ describe('deadline heap', () => {
     expect(heap.bytes(root)).toBeLessThan(count * 12 + 3 * 49_152);
     let before = -1;
     for (let i = 0; i < count; i++) {
-      const first = heap.firstDeadline(root);
+      const first = heap.firstExpiry(root);
       if (first < before) throw new Error(`deadline ${first} after ${before}`);
       before = first;
       const entry = heap.firstEntry(root);
@@ -104,7 +104,7 @@ describe('deadline heap', () => {
       arena.release(entry);
       if (i % 5000 === 0) heap.check(root);
     }
-    expect(heap.firstDeadline(root)).toBe(Number.POSITIVE_INFINITY);
+    expect(heap.firstExpiry(root)).toBe(Number.POSITIVE_INFINITY);
     expect(heap.firstEntry(root)).toBe(0);
     expect(heap.bytes(root)).toBe(32);
     expect(checkMemory(memory).liveBlocks).toBe(1);
@@ -113,7 +113,7 @@ describe('deadline heap', () => {
 
   it('allocates at most growthBytes per push', () => {
     const arena = new Arena(createArenaMemory(16 * MIB));
-    const heap = new DeadlineHeap(arena, BACK_WORD);
+    const heap = new ExpiryHeap(arena, BACK_WORD);
     const root = heap.create();
     for (let i = 0; i < 20_000; i++) {
       const entry = newEntry(arena, 0, KEY, true);

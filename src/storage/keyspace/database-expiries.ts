@@ -1,22 +1,22 @@
 /**
- * The entries of each database that have a deadline, the earliest first: one DeadlineHeap per database of a shard.
+ * The entries of each database that have a deadline, the earliest first: one ExpiryHeap per database of a shard.
  *
  * Root word per database: root of its heap, 0 = no entry has had a deadline yet.
  */
 import type { Arena } from '../../../native-free-shm/arena.ts';
-import { DeadlineHeap } from '../../../native-free-shm/deadline-heap.ts';
+import { ExpiryHeap } from '../../../native-free-shm/expiry-heap.ts';
 import { NO_KEY } from './key-accounts.ts';
 
-export class DatabaseDeadlines {
+export class DatabaseExpiries {
   protected readonly arena: Arena;
-  protected readonly heap: DeadlineHeap;
+  protected readonly heap: ExpiryHeap;
   protected readonly roots: Int32Array;
   protected readonly firstRoot: number;
 
   /** `positionWord`: the word of an entry that holds its position in the heap; `firstRoot`: index of database 0's root word. */
   constructor(arena: Arena, positionWord: number, roots: Int32Array, firstRoot: number) {
     this.arena = arena;
-    this.heap = new DeadlineHeap(arena, positionWord);
+    this.heap = new ExpiryHeap(arena, positionWord);
     this.roots = roots;
     this.firstRoot = firstRoot;
   }
@@ -27,9 +27,9 @@ export class DatabaseDeadlines {
   }
 
   /** The earliest deadline in unix ms, or Infinity. */
-  firstDeadline(db: number): number {
+  firstExpiry(db: number): number {
     const root = this.roots[this.firstRoot + db];
-    return root === 0 ? Number.POSITIVE_INFINITY : this.heap.firstDeadline(root);
+    return root === 0 ? Number.POSITIVE_INFINITY : this.heap.firstExpiry(root);
   }
 
   /** The entry with the earliest deadline, or 0. */
@@ -39,8 +39,8 @@ export class DatabaseDeadlines {
   }
 
   /** The deadline at a position below `count`, for sampling: a smaller position is likely to have an earlier one. */
-  deadlineAt(db: number, position: number): number {
-    return this.heap.deadlineAtPosition(this.roots[this.firstRoot + db], position);
+  expiryAt(db: number, position: number): number {
+    return this.heap.expiryAtPosition(this.roots[this.firstRoot + db], position);
   }
 
   /** The entry at a position below `count`, for sampling. */
@@ -48,17 +48,17 @@ export class DatabaseDeadlines {
     return this.heap.entryAtPosition(this.roots[this.firstRoot + db], position);
   }
 
-  add(db: number, deadline: number, entry: number): void {
+  add(db: number, expiry: number, entry: number): void {
     const at = this.firstRoot + db;
     const { account } = this.arena;
     this.arena.account = NO_KEY;
     if (this.roots[at] === 0) this.roots[at] = this.heap.create();
-    this.heap.push(this.roots[at], deadline, entry);
+    this.heap.push(this.roots[at], expiry, entry);
     this.arena.account = account;
   }
 
-  update(db: number, position: number, deadline: number): void {
-    this.heap.update(this.roots[this.firstRoot + db], position, deadline);
+  update(db: number, position: number, expiry: number): void {
+    this.heap.update(this.roots[this.firstRoot + db], position, expiry);
   }
 
   remove(db: number, position: number): void {

@@ -22,61 +22,61 @@ const MAX_KEYS = 2 ** 23;
 const SWEEP_MS = 2;
 const KEYS_PER_CLOCK = 64;
 
-export class LocalDeadlines {
+export class LocalExpiries {
   private readonly executor: Executor;
-  private readonly steadyMs: () => number;
+  private readonly uptimeMs: () => number;
   /** By `<database> <key in latin1>`. */
-  private readonly deadlines = new Map<string, number>();
+  private readonly expiries = new Map<string, number>();
   private cursor: Iterator<[string, number]> | null = null;
   /** The last sweep had no time for all expired keys. */
   isBehind = false;
 
-  constructor(executor: Executor, steadyMs: () => number) {
+  constructor(executor: Executor, uptimeMs: () => number) {
     this.executor = executor;
-    this.steadyMs = steadyMs;
+    this.uptimeMs = uptimeMs;
   }
 
   get isEmpty(): boolean {
-    return this.deadlines.size === 0;
+    return this.expiries.size === 0;
   }
 
   /** Under the latch: a client has changed the key buf[start, end). */
   note(ks: Keyspace, db: number, hash: number, buf: Buffer, start: number, end: number): void {
     const h = ks.find(db, hash, buf, start, end);
-    const deadline = h === 0 ? -1 : ks.deadlineOf(h);
-    if (deadline < 0 && this.deadlines.size === 0) return;
+    const expiry = h === 0 ? -1 : ks.expiryOf(h);
+    if (expiry < 0 && this.expiries.size === 0) return;
     const name = `${db} ${buf.toString('latin1', start, end)}`;
-    if (deadline < 0) this.deadlines.delete(name);
-    else if (this.deadlines.size < MAX_KEYS) this.deadlines.set(name, deadline);
+    if (expiry < 0) this.expiries.delete(name);
+    else if (this.expiries.size < MAX_KEYS) this.expiries.set(name, expiry);
     this.count();
   }
 
   /** Looks at the next keys, and removes the expired ones. `clockMs` is the unix time. */
   sweep(clockMs: number): void {
     this.isBehind = false;
-    if (this.deadlines.size === 0) return;
+    if (this.expiries.size === 0) return;
     // After a step back of the clock, what the old time has expired must go before the shards follow (rule "time per shard").
     const nowMs = Math.max(clockMs, ...this.executor.f64s.map((f64) => f64[SHARD_F64.newestMs]));
     // a master expires all keys
-    if ((this.executor.ctx.process![PROCESS.state] & STATE.replica) === 0) this.deadlines.clear();
-    const before = this.deadlines.size;
-    const endMs = this.steadyMs() + SWEEP_MS;
-    this.cursor ??= this.deadlines.entries();
-    for (let keys = 1; this.cursor !== null && (keys % KEYS_PER_CLOCK !== 0 || this.steadyMs() < endMs); keys++) {
+    if ((this.executor.ctx.process![PROCESS.state] & STATE.replica) === 0) this.expiries.clear();
+    const before = this.expiries.size;
+    const endMs = this.uptimeMs() + SWEEP_MS;
+    this.cursor ??= this.expiries.entries();
+    for (let keys = 1; this.cursor !== null && (keys % KEYS_PER_CLOCK !== 0 || this.uptimeMs() < endMs); keys++) {
       const { done, value } = this.cursor.next();
       if (done) this.cursor = null;
-      else if (value[1] <= nowMs && this.remove(value[0], value[1])) this.deadlines.delete(value[0]);
+      else if (value[1] <= nowMs && this.remove(value[0], value[1])) this.expiries.delete(value[0]);
     }
-    this.isBehind = this.cursor !== null && this.deadlines.size < before;
+    this.isBehind = this.cursor !== null && this.expiries.size < before;
     this.count();
   }
 
   private count(): void {
-    this.executor.ctx.counters[COUNTER.localDeadlines] = this.deadlines.size;
+    this.executor.ctx.counters[COUNTER.localExpiries] = this.expiries.size;
   }
 
   /** Removes the key if it still has this deadline. False: that is not possible now. */
-  private remove(name: string, deadline: number): boolean {
+  private remove(name: string, expiry: number): boolean {
     const { executor } = this;
     const { ctx } = executor;
     const db = Number.parseInt(name, 10);
@@ -85,9 +85,9 @@ export class LocalDeadlines {
     ctx.held[0] = ks.shard;
     ctx.heldCount = 1;
     if (executor.journalLags() || !executor.latching.acquire()) return false;
-    const mayRemove = this.mayRemove(ks) && deadline <= executor.enterShards();
+    const mayRemove = this.mayRemove(ks) && expiry <= executor.enterShards();
     const h = mayRemove ? ks.find(db, ks.hasher.hash(key, 0, key.length), key, 0, key.length) : 0;
-    if (h !== 0 && ks.deadlineOf(h) === deadline) {
+    if (h !== 0 && ks.expiryOf(h) === expiry) {
       ctx.begin(ctx.args, ctx.reply, db, executor.enterShards(), true);
       ctx.writes = true;
       removeExpiredKey(ctx, ks, db, h);
