@@ -20,7 +20,7 @@ import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { REQUEST_OPTION, type WaiterQueues, type WaiterRequest } from '../../storage/shard/waiter-queues.ts';
 import type { Command } from '../api/command.ts';
 import type { CommandContext } from '../api/command-context.ts';
-import { areSynced } from '../api/journal-stamps.ts';
+import { areSynced } from '../api/journal-positions.ts';
 import type { Session } from '../api/session.ts';
 import type { AwaitedJournals, BlockedCommand, ShardRequest, WaitingClients } from '../api/waiting.ts';
 import { CLIENT_FLAG, type ClientRecords } from '../stats/client-records.ts';

@@ -23,20 +23,6 @@ export function failHalfApplied(cause: unknown): never {
   throw cause instanceof Error ? Object.assign(error, { stack: cause.stack }) : error;
 }
 
-/** Routes a record of `shard`, whose command is null if it is unknown. Returns null if it can run, or else why not. */
-export function routeRecord(
-  { ctx, router }: Executor,
-  command: Command | null,
-  args: Args,
-  db: number,
-  shard: number,
-): string | null {
-  if (command === null || command.run === null) return 'this version does not know such a record';
-  if (!command.arityFits(args.count)) return 'wrong number of arguments';
-  if (!(Number.isInteger(db) && db >= 0 && db < ctx.spaces[shard].databases)) return NO_SUCH_DATABASE;
-  return router.routeReplay(command, args, db, shard) === shard ? null : `it names a key outside of shard ${shard}`;
-}
-
 /** Returns the error that a record has got as its reply, or null. It empties `reply`. */
 export function takeReplyError(reply: ReplyWriter): string | null {
   const error = reply.pos > 0 && reply.buf[0] === MINUS ? printable(reply.buf, 1, reply.pos - 2) : null;

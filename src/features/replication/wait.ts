@@ -3,7 +3,7 @@
 import { msArgument } from '../../commands/blocking/blocking.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import { longArgument } from '../../engine/api/integer-arguments.ts';
-import { areSynced, endPositions } from '../../engine/api/journal-stamps.ts';
+import { areSynced, endPositions } from '../../engine/api/journal-positions.ts';
 import type { Session } from '../../engine/api/session.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';

@@ -5,11 +5,11 @@
 import { dirname } from 'node:path';
 import { DONE } from '../../engine/api/verdict.ts';
 import type { Executor } from '../../engine/dispatch/executor.ts';
+import { FROM_FILE, RecordApplier } from '../../engine/dispatch/record-applier.ts';
 import {
   describeFailedRecord,
   HalfAppliedError,
   NO_SUCH_DATABASE,
-  routeRecord,
   takeReplyError,
 } from '../../engine/dispatch/record-errors.ts';
 import type { Args } from '../../resp/args.ts';
@@ -20,6 +20,7 @@ import { PROCESS_BITS } from '../../storage/shard/shared-memory.ts';
 
 export class JournalRecords {
   private readonly executor: Executor;
+  private readonly applier: RecordApplier;
   private readonly access: ShardAccess;
   private readonly shard: number;
   private readonly reply = new ReplyWriter();
@@ -27,6 +28,7 @@ export class JournalRecords {
   /** `executor` does not journal, and its clock is at 0. */
   constructor(executor: Executor, access: ShardAccess, shard: number) {
     this.executor = executor;
+    this.applier = new RecordApplier(executor, FROM_FILE);
     this.access = access;
     this.shard = shard;
   }
@@ -36,13 +38,13 @@ export class JournalRecords {
    * must be called again. Throws BadRecordError if the record fails. It has changed nothing, unless the `cause` is a HalfAppliedError.
    */
   apply(db: number, args: Args, path: string, offset: number): boolean {
-    const { executor, reply } = this;
+    const { executor, applier, reply } = this;
     const command = executor.commands.lookupOwn(args);
-    let error = routeRecord(executor, command, args, db, this.shard);
+    let error = applier.route(command, args, db, this.shard);
     let cause: HalfAppliedError | undefined;
     try {
       executor.gateBits = this.access.stateBits() & PROCESS_BITS;
-      if (error === null && executor.execute(command!, args, reply, db, true) !== DONE) return false;
+      if (error === null && applier.apply(command!, args, db, reply) !== DONE) return false;
       error ??= takeReplyError(reply);
     } catch (thrown) {
       if (!(thrown instanceof HalfAppliedError)) throw thrown;

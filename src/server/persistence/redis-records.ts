@@ -12,7 +12,7 @@
 import type { Command, CommandTable } from '../../engine/api/command.ts';
 import { DONE } from '../../engine/api/verdict.ts';
 import type { Executor } from '../../engine/dispatch/executor.ts';
-import { routeError, SEVERAL_SHARDS } from '../../engine/dispatch/shard-router.ts';
+import { ANY_SHARD, FROM_FILE, RecordApplier } from '../../engine/dispatch/record-applier.ts';
 import { systemFiles } from '../../env/files.ts';
 import type { Args } from '../../resp/args.ts';
 import { ReplyWriter } from '../../resp/reply-writer.ts';
@@ -95,6 +95,7 @@ class RecordLoad {
   readonly leftOut = new Set<string>();
   private readonly path: string;
   private readonly parts: RecordLoadParts;
+  private readonly applier: RecordApplier;
   private readonly failureStops: boolean;
   private readonly reply = new ReplyWriter();
   /** Between MULTI and EXEC? */
@@ -105,6 +106,7 @@ class RecordLoad {
     this.path = path;
     this.failureStops = failureStops;
     this.parts = parts;
+    this.applier = new RecordApplier(parts.executor, FROM_FILE);
   }
 
   /** Returns false if a latch is busy; then it must be called again. */
@@ -136,12 +138,11 @@ class RecordLoad {
       else if (!IDLE_RECORDS.has(command.fullName)) this.leftOut.add(command.fullName);
       return true;
     }
-    const routed = executor.router.route(command, args, db);
-    if (routed < SEVERAL_SHARDS)
-      throw new UnknownDataError(this.path, offset, routeError(routed), ADVICE_FOR_OWN_ERRORS);
+    const error = this.applier.route(command, args, db, ANY_SHARD);
+    if (error !== null) throw new UnknownDataError(this.path, offset, error, ADVICE_FOR_OWN_ERRORS);
     const relative = countsFromNow(command.fullName, args);
     if (relative) executor.clockMs = nowMs();
-    if (executor.execute(command, args, reply, db, true) !== DONE) return false;
+    if (this.applier.apply(command, args, db, reply) !== DONE) return false;
     if (relative) for (const { f64 } of access.headers) f64[SHARD_F64.newestMs] = 0;
     return true;
   }

@@ -26,15 +26,12 @@ export function workerLoader(worker: WorkerThread, engineParts: Omit<EngineParts
   });
 }
 
-/** An executor that journals nothing. Its clock is 0, so no key expires during the replay. */
+/** Returns an executor for a RecordApplier, which journals nothing. Its clock is 0, so no key expires during the replay. */
 export function replayExecutor({ host, parts, access, scripting }: WorkerThread): Executor {
   // INFO counts only commands of clients
   const counters = new Float64Array(COUNTER_NAMES.length);
   const ctx = new CommandContext({ ...parts, spaces: access.spaces, shardOfSlot: access.shardOfSlot, counters });
-  ctx.replaysRecords = true;
   ctx.scripting = scripting;
-  // the limit may have been higher when the records were written
-  ctx.maxBulkBytes = Number.MAX_SAFE_INTEGER;
   ctx.loadedMs = host.clock.wallMs();
   access.usage.advance(host.clock.monotonicMs());
   return new Executor({ ...executorParts(parts), ctx, fail: failHalfApplied });

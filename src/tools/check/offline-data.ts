@@ -56,9 +56,7 @@ export class OfflineData {
       args: new Args(),
       reply: new ReplyWriter(),
     });
-    ctx.replaysRecords = true;
     ctx.scripting = this.scripting;
-    ctx.maxBulkBytes = Number.MAX_SAFE_INTEGER;
     ctx.loadedMs = systemClock.wallMs();
     this.access = access;
     this.executor = new Executor({

@@ -1,6 +1,6 @@
 /** What worker 0 does for an import: markers, records, and the sync of the journals. */
 
-import { areSynced, endPositions } from '../../../engine/api/journal-stamps.ts';
+import { areSynced, endPositions } from '../../../engine/api/journal-positions.ts';
 import { FLAG } from '../../../engine/api/spec.ts';
 import { Args } from '../../../resp/args.ts';
 import type { WorkerThread } from '../../../server/worker/worker-thread.ts';

@@ -5,7 +5,7 @@
 import type { Command } from '../../../engine/api/command.ts';
 import { BUSY, DONE, type Verdict } from '../../../engine/api/verdict.ts';
 import { beginBuild, hasLongPayload } from '../../../engine/dispatch/long-payloads.ts';
-import { routeError, SEVERAL_SHARDS } from '../../../engine/dispatch/shard-router.ts';
+import { ANY_SHARD, FROM_SERVER, RecordApplier } from '../../../engine/dispatch/record-applier.ts';
 import { nextIteration } from '../../../env/pauses.ts';
 import type { Args } from '../../../resp/args.ts';
 import { ReplyWriter } from '../../../resp/reply-writer.ts';
@@ -19,6 +19,7 @@ const MINUS = 45;
 
 export class RecordRunner {
   private readonly worker: WorkerThread;
+  private readonly applier: RecordApplier;
   private readonly waitBits: number;
   private readonly reply = new ReplyWriter(1024);
   private turnEndMs = 0;
@@ -26,6 +27,7 @@ export class RecordRunner {
   /** Records wait while one of these bits of STATE is set. */
   constructor(worker: WorkerThread, waitBits: number) {
     this.worker = worker;
+    this.applier = new RecordApplier(worker.executor, FROM_SERVER);
     this.waitBits = waitBits | STATE.loading | STATE.shuttingDown;
   }
 
@@ -64,8 +66,9 @@ export class RecordRunner {
   /** The value of a long RESTORE is built in steps, so that clients of the shard do not wait for it. */
   private async runLong(command: Command, args: Args): Promise<void> {
     const { executor, shardSteps } = this.worker;
-    const shard = this.route(command, args);
+    this.route(command, args);
     const build = beginBuild(executor, command, args);
+    const { shard } = build.ks;
     try {
       while (!build.isDone) await shardSteps.read(shard, () => build.step());
       await this.runWaiting(command, args, build);
@@ -78,10 +81,9 @@ export class RecordRunner {
     while (this.attempt(command, args, build) !== DONE) await this.waitFor(this.worker.shardSteps.nextWake());
   }
 
-  private route(command: Command, args: Args): number {
-    const shard = this.worker.executor.router.route(command, args, 0);
-    if (shard < SEVERAL_SHARDS) throw new MigrationError(routeError(shard));
-    return shard;
+  private route(command: Command, args: Args): void {
+    const error = this.applier.route(command, args, 0, ANY_SHARD);
+    if (error !== null) throw new MigrationError(error);
   }
 
   /** Returns an outcome of `Executor.execute`. */
@@ -102,19 +104,12 @@ export class RecordRunner {
 
   private execute(command: Command, args: Args, build: PayloadBuild | null): Verdict {
     const { executor, pushes } = this.worker;
-    const { ctx } = executor;
-    const { maxBulkBytes } = ctx;
-    ctx.session = null;
-    ctx.obeysMaster = true;
-    ctx.maxBulkBytes = Number.MAX_SAFE_INTEGER;
-    ctx.build = build;
+    executor.ctx.session = null;
     pushes.reads.beginForwarded(-1, -1, false);
-    const outcome = executor.executeWaiting(command, args, this.reply, 0, false, false);
-    ctx.obeysMaster = false;
-    ctx.maxBulkBytes = maxBulkBytes;
-    ctx.build = null;
-    ctx.large.dropPrivates();
-    executor.batch.clear();
+    this.applier.beginTurn();
+    const outcome = this.applier.apply(command, args, 0, this.reply, false, build);
+    executor.ctx.large.dropPrivates();
+    this.applier.endTurn();
     return outcome;
   }
 }

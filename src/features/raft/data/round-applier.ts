@@ -3,18 +3,19 @@
  *
  * Invariant 1: a round runs under one hold of its latches, so readers see a prefix of the log.
  */
+
+import type { DeferredCleanup } from '../../../../native-free-shm/deferred-cleanup.ts';
 import type { Command } from '../../../engine/api/command.ts';
+import { DONE, type Verdict } from '../../../engine/api/verdict.ts';
 import type { Executor } from '../../../engine/dispatch/executor.ts';
+import { beginBuild, endBuild, hasLongPayload } from '../../../engine/dispatch/long-payloads.ts';
 import { PipelineReader } from '../../../engine/dispatch/pipeline-reader.ts';
-import {
-  describeFailedRecord,
-  HalfAppliedError,
-  routeRecord,
-  takeReplyError,
-} from '../../../engine/dispatch/record-errors.ts';
-import type { Args } from '../../../resp/args.ts';
+import { FROM_LOG, RecordApplier } from '../../../engine/dispatch/record-applier.ts';
+import { describeFailedRecord, HalfAppliedError, takeReplyError } from '../../../engine/dispatch/record-errors.ts';
+import { Args } from '../../../resp/args.ts';
 import { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { RequestReader } from '../../../resp/request-reader.ts';
+import { LONG_PAYLOAD_BYTES, type PayloadBuild } from '../../../storage/keyspace/payload-build.ts';
 import type { ShardRange } from '../../../storage/shard/shard-range.ts';
 import { SHARD_F64 } from '../../../storage/shard/shared-memory.ts';
 import { BadRoundError, partsOfRound, type RoundPart, timeOfRound } from '../data-round.ts';
@@ -24,6 +25,9 @@ export const MAX_AHEAD_MS = 5000;
 
 export class RoundApplier {
   private readonly executor: Executor;
+  private readonly applier: RecordApplier;
+  /** The values of the long RESTOREs in the next round, by the offsets of their records. It is null until `prepare` has searched it. */
+  private builds: Map<number, PayloadBuild> | null = null;
   private readonly pipeline: PipelineReader;
   private readonly reader = new RequestReader();
   private readonly reply = new ReplyWriter();
@@ -38,9 +42,51 @@ export class RoundApplier {
     const { ctx, commands } = executor;
     this.executor = executor;
     this.pipeline = new PipelineReader(executor, { lookup: (args) => commands.lookupOwn(args) });
-    ctx.replaysRecords = ctx.obeysMaster = true;
+    this.applier = new RecordApplier(executor, FROM_LOG);
     ctx.mayBlock = false;
-    ctx.maxBulkBytes = this.reader.maxBulkBytes = Number.MAX_SAFE_INTEGER;
+    this.reader.maxBulkBytes = Number.MAX_SAFE_INTEGER;
+  }
+
+  /**
+   * Builds the values of a round's long RESTOREs ahead, so that `apply` holds its latches only briefly. Returns what
+   * RecordApplier.buildAhead does. Once it has been called, `endRound` must follow.
+   */
+  prepare(round: Buffer, shards: ShardRange, priority: boolean, mayGoOn: () => boolean): Verdict {
+    if (round.length <= LONG_PAYLOAD_BYTES) return DONE;
+    for (const build of (this.builds ??= this.findBuilds(round, shards)).values()) {
+      const outcome = this.applier.buildAhead(build, priority, mayGoOn);
+      if (outcome !== DONE) return outcome;
+    }
+    return DONE;
+  }
+
+  /** The round has been applied or given up. Frees the values that no key has taken. */
+  endRound(cleanup: DeferredCleanup): void {
+    for (const build of this.builds?.values() ?? []) endBuild(this.executor, build, cleanup);
+    this.builds = null;
+  }
+
+  /** It leaves whatever is malformed to `apply`, which reports it. */
+  private findBuilds(round: Buffer, { first, end }: ShardRange): Map<number, PayloadBuild> {
+    const builds = new Map<number, PayloadBuild>();
+    // Records name their commands in capitals, so most rounds need not be parsed twice.
+    if (!round.includes('RESTORE', 0, 'latin1')) return builds;
+    const args = new Args();
+    for (const { shard, records } of soundParts(round)) {
+      if (shard < first || shard >= end) continue;
+      const reader = new RequestReader();
+      reader.maxBulkBytes = Number.MAX_SAFE_INTEGER;
+      for (let at = 0, next = 0; at < records.length; at = next) {
+        next = reader.read(records, at, records.length, args);
+        if (next < 0) break;
+        const command = args.count === 0 ? null : this.executor.commands.lookupOwn(args);
+        if (command === null || command.payloadArg === 0 || this.applier.route(command, args, 0, shard) !== null)
+          continue;
+        if (hasLongPayload(command, args))
+          builds.set(records.byteOffset - round.byteOffset + at, beginBuild(this.executor, command, args));
+      }
+    }
+    return builds;
   }
 
   /**
@@ -135,23 +181,31 @@ export class RoundApplier {
 
   private run(command: Command | null, args: Args, shard: number, db: number, offset: number): void {
     const { executor } = this;
-    const error = routeRecord(executor, command, args, db, shard) ?? this.runRouted(command!, args, db);
+    const error = this.applier.route(command, args, db, shard) ?? this.runRouted(command!, args, db, offset);
     if (error !== null)
       this.onBadRecord(new BadRoundError(describeFailedRecord(executor, command, args, db, error), offset));
   }
 
   /** Returns the error of the record, or null. */
-  private runRouted(command: Command, args: Args, db: number): string | null {
+  private runRouted(command: Command, args: Args, db: number, offset: number): string | null {
     const { executor, reply } = this;
-    executor.ctx.beginNextOfBatch(args, db, false);
     try {
-      executor.runCommand(command, args, reply);
+      this.applier.applyHeld(command, args, db, reply, this.builds?.get(offset) ?? null);
     } catch (error) {
       if (error instanceof HalfAppliedError)
         error.message = describeFailedRecord(executor, command, args, db, error.message);
       throw error;
     }
-    if (executor.large.active) executor.large.finish(reply);
     return takeReplyError(reply);
+  }
+}
+
+/** Returns no parts for a malformed round. */
+function soundParts(round: Buffer): RoundPart[] {
+  try {
+    return partsOfRound(round);
+  } catch (error) {
+    if (error instanceof BadRoundError) return [];
+    throw error;
   }
 }

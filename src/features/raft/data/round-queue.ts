@@ -2,6 +2,8 @@
 
 import type { MessagePort } from 'node:worker_threads';
 import Denque from 'denque';
+import { BUSY, GATE } from '../../../engine/api/verdict.ts';
+import { ATTEMPTS_BEFORE_PRIORITY } from '../../../engine/dispatch/record-applier.ts';
 import { HalfAppliedError } from '../../../engine/dispatch/record-errors.ts';
 import { COUNTER } from '../../../engine/stats/server-counters.ts';
 import { replayExecutor } from '../../../server/worker/worker-loading.ts';
@@ -14,7 +16,6 @@ import type { ApplyOrder, RegionOutcome } from '../region-messages.ts';
 import { RoundApplier } from './round-applier.ts';
 
 const SLICE_MS = 4;
-const ATTEMPTS_BEFORE_PRIORITY = 8;
 
 export class RoundQueue {
   private readonly worker: WorkerThread;
@@ -87,13 +88,18 @@ export class RoundQueue {
     this.port.postMessage({ id, failed: { position: this.next, offset, message } } satisfies RegionOutcome & {
       id: number;
     });
+    this.applier.endRound(this.worker.cleanup);
     this.next = this.attempts = 0;
     this.worker.doorbell.ring();
   }
 
   private applySlice(nowMs: number): void {
-    const { host, access, doorbell, executor } = this.worker;
+    const { host, access, doorbell, executor, cleanup } = this.worker;
     const endMs = host.clock.uptimeMs() + SLICE_MS;
+    const mayGoOn = (): boolean => {
+      this.attempts = 0;
+      return host.clock.uptimeMs() <= endMs;
+    };
     executor.latching.keepsPriority = false;
     while (this.orders.length > 0 && (access.stateBits() & STATE.snapshotFull) === 0) {
       const { id, bytes, ends, shards } = this.orders.peekFront()!;
@@ -105,11 +111,15 @@ export class RoundQueue {
       }
       if (host.clock.uptimeMs() > endMs) return doorbell.ring();
       const start = this.next === 0 ? 0 : ends[this.next - 1];
+      const round = Buffer.from(bytes, start, ends[this.next] - start);
       const priority = ++this.attempts > ATTEMPTS_BEFORE_PRIORITY;
-      if (!this.applier.apply(Buffer.from(bytes, start, ends[this.next] - start), shards, nowMs, priority)) {
+      const prepared = this.applier.prepare(round, shards, priority, mayGoOn);
+      if (prepared === GATE) return doorbell.ring();
+      if (prepared === BUSY || !this.applier.apply(round, shards, nowMs, priority)) {
         executor.latching.keepsPriority = priority;
         return;
       }
+      this.applier.endRound(cleanup);
       this.attempts = 0;
       this.next++;
     }

@@ -1,7 +1,7 @@
 /** Sees each command before the dispatcher does, and decides: it runs here, waits, goes to the leader, or gets MOVED. See README.md. */
 
 import type { Command } from '../../../engine/api/command.ts';
-import { areSynced, endPositions } from '../../../engine/api/journal-stamps.ts';
+import { areSynced, endPositions } from '../../../engine/api/journal-positions.ts';
 import type { Session } from '../../../engine/api/session.ts';
 import { ANSWERED, LATER, RUN, type Verdict } from '../../../engine/api/verdict.ts';
 import { isPaused } from '../../../engine/dispatch/gate.ts';

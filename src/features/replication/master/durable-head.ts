@@ -4,7 +4,7 @@
  * before them.
  */
 import type { CommandContext } from '../../../engine/api/command-context.ts';
-import { areSynced } from '../../../engine/api/journal-stamps.ts';
+import { areSynced } from '../../../engine/api/journal-positions.ts';
 import type { WorkerDurability } from '../../../server/worker/worker-durability.ts';
 import type { StreamLog } from '../../../storage/backlog/stream-log.ts';
 import type { Journal } from '../../../storage/journal/journal.ts';

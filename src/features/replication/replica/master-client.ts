@@ -1,6 +1,6 @@
 /** The master as a client of its replica, while the link is up: applies its commands in turns, and acknowledges them. */
 
-import { areSynced } from '../../../engine/api/journal-stamps.ts';
+import { areSynced } from '../../../engine/api/journal-positions.ts';
 import { Session } from '../../../engine/api/session.ts';
 import { CLIENT_FLAG } from '../../../engine/stats/client-records.ts';
 import { COUNTER } from '../../../engine/stats/server-counters.ts';

@@ -14,15 +14,20 @@ import { arityError, type Command } from '../../../engine/api/command.ts';
 import { ERR } from '../../../engine/api/errors.ts';
 import type { Session } from '../../../engine/api/session.ts';
 import { newTransaction } from '../../../engine/api/transaction.ts';
-import { BUSY, DONE, GATE, type Verdict } from '../../../engine/api/verdict.ts';
+import { BUSY, DONE, type Verdict } from '../../../engine/api/verdict.ts';
 import { unwrapRecord } from '../../../engine/api/wrapped-records.ts';
 import { countCall } from '../../../engine/dispatch/call-statistics.ts';
 import type { Evictor } from '../../../engine/dispatch/evictor.ts';
 import type { Executor } from '../../../engine/dispatch/executor.ts';
-import { beginBuild, continueBuild, endBuild, hasLongPayload } from '../../../engine/dispatch/long-payloads.ts';
+import { beginBuild, endBuild, hasLongPayload } from '../../../engine/dispatch/long-payloads.ts';
 import { feedMonitors } from '../../../engine/dispatch/monitor-feed.ts';
 import { PipelineReader } from '../../../engine/dispatch/pipeline-reader.ts';
-import { routeError, SEVERAL_SHARDS } from '../../../engine/dispatch/shard-router.ts';
+import {
+  ANY_SHARD,
+  ATTEMPTS_BEFORE_PRIORITY,
+  FROM_SERVER,
+  RecordApplier,
+} from '../../../engine/dispatch/record-applier.ts';
 import type { Transactions } from '../../../engine/dispatch/transactions.ts';
 import type { ScriptRuntime } from '../../../engine/scripting/script-runtime.ts';
 import { COUNTER } from '../../../engine/stats/server-counters.ts';
@@ -47,8 +52,6 @@ import { MasterUndo } from './master-undo.ts';
 export const STOP = { input: 0, time: 1, waiting: 2, malformed: 3, failed: 4 } as const;
 
 const LF = 10;
-/** A command requests priority for its latches after this number of attempts. */
-const ATTEMPTS_BEFORE_PRIORITY = 8;
 const HOLDING_BITS = WAIT_BITS | STATE.loading | STATE.shuttingDown;
 /** More than for clients: one thread applies what all workers of the master have taken. */
 const BATCH_COMMANDS = 64;
@@ -82,6 +85,7 @@ export class MasterCommands implements OwingClient {
   readonly reader = new RequestReader();
   stop: number = STOP.input;
   private readonly parts: MasterCommandsParts;
+  private readonly applier: RecordApplier;
   private readonly pipeline: PipelineReader;
   private readonly batch: MasterBatch;
   private readonly errors: MasterErrors;
@@ -105,6 +109,7 @@ export class MasterCommands implements OwingClient {
   constructor(parts: MasterCommandsParts) {
     const { commands } = parts.executor;
     this.parts = parts;
+    this.applier = new RecordApplier(parts.executor, FROM_SERVER);
     // rename-command concerns clients
     this.pipeline = new PipelineReader(parts.executor, { lookup: (args) => commands.lookupOwn(args) }, BATCH_COMMANDS);
     this.errors = new MasterErrors(parts.reply);
@@ -130,19 +135,15 @@ export class MasterCommands implements OwingClient {
   run(input: Buffer, endMs: number): number {
     const { executor, session } = this.parts;
     const { ctx } = executor;
-    const { maxBulkBytes } = ctx;
     this.pos = 0;
     this.endMs = endMs;
-    ctx.obeysMaster = true;
+    this.applier.beginTurn();
     ctx.session = session;
-    ctx.maxBulkBytes = Number.MAX_SAFE_INTEGER;
     ctx.reads?.begin(session, false);
     this.leavePriority();
     this.errors.areIgnored = this.parts.ignoresErrors();
     this.stop = this.runInput(input);
-    ctx.obeysMaster = false;
-    ctx.maxBulkBytes = maxBulkBytes;
-    executor.batch.clear();
+    this.applier.endTurn();
     this.errors.report(this.parts.failed);
     return this.pos;
   }
@@ -289,7 +290,7 @@ export class MasterCommands implements OwingClient {
   }
 
   private execute(command: Command, args: Args, priority: boolean): Verdict {
-    const { executor, transactions, session, reply } = this.parts;
+    const { transactions, session, reply } = this.parts;
     if (session.multi !== null)
       return transactions.run(session, command, true, priority, this.errors.areIgnored ? null : this.undo);
     if (command.fullName === 'replconf') {
@@ -297,11 +298,10 @@ export class MasterCommands implements OwingClient {
     } else if (command.session !== null) {
       command.session(session, args, reply);
     } else {
-      const shard = executor.router.route(command, args, session.db);
-      if (shard >= 0 && hasLongPayload(command, args) && Number.isFinite(this.endMs))
-        return this.runWithBuild(command, args);
-      if (shard >= SEVERAL_SHARDS) return executor.executeWaiting(command, args, reply, session.db, false, priority);
-      reply.error(routeError(shard));
+      const error = this.applier.route(command, args, session.db, ANY_SHARD);
+      if (error !== null) reply.error(error);
+      else if (hasLongPayload(command, args) && Number.isFinite(this.endMs)) return this.runWithBuild(command, args);
+      else return this.applier.apply(command, args, session.db, reply, priority);
     }
     return DONE;
   }
@@ -310,14 +310,12 @@ export class MasterCommands implements OwingClient {
   private runWithBuild(command: Command, args: Args): Verdict {
     const { executor, session, reply } = this.parts;
     const build = (this.build ??= beginBuild(executor, command, args.copyOwned()));
-    while (!build.isDone) {
-      if (continueBuild(executor, build, this.wantsPriority) === BUSY) return BUSY;
+    const built = this.applier.buildAhead(build, this.wantsPriority, () => {
       this.attempts = 0;
-      if (session.server.uptimeMs() > this.endMs) return GATE;
-    }
-    executor.ctx.build = build;
-    const outcome = executor.executeWaiting(command, args, reply, session.db, false, this.wantsPriority);
-    executor.ctx.build = null;
+      return session.server.uptimeMs() <= this.endMs;
+    });
+    if (built !== DONE) return built;
+    const outcome = this.applier.apply(command, args, session.db, reply, this.wantsPriority, build);
     if (outcome === DONE) this.endBuild();
     return outcome;
   }

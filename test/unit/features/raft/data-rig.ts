@@ -21,7 +21,7 @@ export class DataRig {
   readonly raft;
   readonly client;
   readonly cutter;
-  private readonly applier: RoundApplier;
+  readonly applier: RoundApplier;
   private index = 0;
 
   constructor(mode: number, shards = ALL.end) {

@@ -1,4 +1,5 @@
 import { describe, expect, test, vi } from 'vitest';
+import { GATE } from '../../../../src/engine/api/verdict.ts';
 import { QuorumWaits } from '../../../../src/features/raft/data/quorum-waits.ts';
 import { MAX_AHEAD_MS } from '../../../../src/features/raft/data/round-applier.ts';
 import { BadRoundError, partsOfRound } from '../../../../src/features/raft/data-round.ts';
@@ -8,7 +9,7 @@ import { Args } from '../../../../src/resp/args.ts';
 import { RequestReader } from '../../../../src/resp/request-reader.ts';
 import { JournalWords } from '../../../../src/storage/journal/journal-memory.ts';
 import { frame } from '../../../support/resp-client.ts';
-import { DataRig } from './data-rig.ts';
+import { ALL, DataRig } from './data-rig.ts';
 
 /** Keys of shard 0 and of shard 1. */
 const [A, B] = ['b', 'a'];
@@ -52,6 +53,28 @@ describe('a round', () => {
     const round = leader.cut();
     spy.mockRestore();
     expect(partsOfRound(round!).map(({ shard }) => shard)).toEqual([0, 1]);
+  });
+
+  test.each(['applied', 'given up'])('builds a long RESTORE in steps without a key, and is then %s', (end) => {
+    const [leader, follower] = pair();
+    const { applier, worker } = follower;
+    for (let i = 0; i < 20; i++) leader.send('SADD', A, ...Array.from({ length: 500 }, (_, n) => `member ${i} ${n}`));
+    follower.apply(leader.cut());
+    const liveBytes = worker.access.liveBytes();
+    leader.send('COPY', A, B);
+    const round = leader.cut()!;
+    let steps = 0;
+    for (; applier.prepare(round, ALL, false, () => false) === GATE; steps++)
+      expect(follower.send('EXISTS', B)).toBe(':0\r\n');
+    expect(steps).toBeGreaterThan(10);
+    const builtBytes = worker.access.liveBytes();
+    if (end === 'applied') follower.apply(round);
+    applier.endRound(worker.server.cleanup);
+    worker.server.cleanup.work();
+    for (const ks of worker.access.spaces) while (ks.freeDropped(1000));
+    expect(follower.send('SCARD', B)).toBe(end === 'applied' ? ':10000\r\n' : ':0\r\n');
+    // The key has taken the value that was built, or that value is free again.
+    expect(worker.access.liveBytes() - (end === 'applied' ? builtBytes : liveBytes)).toBeLessThan(1000);
   });
 
   test('ends at the moment of a snapshot, and the next one has the rest', () => {
